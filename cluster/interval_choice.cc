@@ -12,6 +12,7 @@ namespace {
 
 constexpr double kLinkHeadroom = 1.15;  // for a link whose rate varies
 constexpr double kMostCompressionShare = 0.04;
+constexpr double kMostLatencyShare = 0.1;
 
 // A smaller difference in speed may be noise, and an idle step takes time too.
 constexpr double kLeastSlowdown = 1.1;
@@ -48,6 +49,30 @@ double DdpStepMs(const IntervalProblem& problem) {
   return AllReduceStepMs(work, {0, problem.ms_per_mb}) + problem.latency_ms;
 }
 
+// Gives `choice`, which hides the exchange of the whole model, the most turns that it can hide too.
+// `least` is the shortest interval that all else allows.
+void AddTurns(const IntervalProblem& problem, const ExchangeCost& link, double step_ms,
+              int64_t least, IntervalChoice* choice) {
+  const int64_t most = std::min(problem.longest, choice->interval + choice->interval / 4);
+  for (int64_t turns = problem.fragments; turns > 1; turns /= 2) {
+    if (turns > choice->interval) continue;
+    const double turn_ms = link.Ms(problem.exchange_mb / static_cast<double>(turns));
+    const double steps = std::clamp(std::ceil(kLinkHeadroom * turn_ms / step_ms), 1.0,
+                                    static_cast<double>(problem.longest));
+    const auto delay = static_cast<int64_t>(steps);
+    const int64_t interval = std::max(least, turns * delay);
+    // At the longest interval the workers may have to wait, and turns add only their latency.
+    const double latencies_ms = static_cast<double>(turns) * link.Ms(0);
+    const bool is_latency_small =
+        latencies_ms <= kMostLatencyShare * static_cast<double>(most) * step_ms;
+    if (interval <= most || (most == problem.longest && is_latency_small)) {
+      choice->interval = std::min(interval, most);
+      choice->delay = std::min(delay, choice->interval / turns);
+      return;
+    }
+  }
+}
+
 }  // namespace
 
 IntervalChoice ChooseInterval(const IntervalProblem& problem) {
@@ -77,13 +102,19 @@ IntervalChoice ChooseInterval(const IntervalProblem& problem) {
   choice.interval = std::max({problem.shortest, hiding, amortizing});
   // An earlier delay costs another pass over the model, which pays only if it is much earlier.
   choice.delay = 2 * hiding < choice.interval ? hiding : choice.interval;
-  if (problem.delay > 0) choice.delay = std::min(problem.delay, choice.interval);
+  if (problem.delay > 0) {
+    choice.delay = std::min(problem.delay, choice.interval);
+  } else {
+    AddTurns(problem, link, mean_step_ms, std::max(problem.shortest, amortizing), &choice);
+  }
 
+  const int64_t turns = std::min(problem.fragments, choice.interval / choice.delay);
   StepWork overlap;
   overlap.forward_ms = static_cast<double>(choice.delay) * mean_step_ms;
-  overlap.mb = {problem.exchange_mb};
-  const double rest_ms = static_cast<double>(choice.interval - choice.delay) * mean_step_ms;
-  const double interval_ms = OverlappedStepMs(overlap, link) + rest_ms + problem.compression_ms;
+  overlap.mb = {problem.exchange_mb / static_cast<double>(turns)};
+  const double turns_ms = static_cast<double>(turns) * OverlappedStepMs(overlap, link);
+  const double rest_ms = static_cast<double>(choice.interval - turns * choice.delay) * mean_step_ms;
+  const double interval_ms = turns_ms + rest_ms + problem.compression_ms;
   const double fastest_ms = *std::min_element(problem.step_ms.begin(), problem.step_ms.end());
   const auto workers = static_cast<double>(problem.step_ms.size());
   const double trained = trained_per_step * static_cast<double>(choice.interval);

@@ -23,13 +23,14 @@ struct IntervalProblem {
   int64_t delay = 0;            // if the user has set one
   int64_t shortest = 1;
   int64_t longest = 1;
+  int64_t fragments = 1;  // that can take turns (optim/timetable.h)
 };
 
 // A choice with its predictions. Goodput is the steps that the workers train in a given time, over
 // those that they would train apart.
 struct IntervalChoice {
   int64_t interval = 1;
-  int64_t delay = 1;               // the steps that hide the exchange, at most `interval`
+  int64_t delay = 1;               // the steps that hide a turn's exchange, at most `interval`
   std::vector<int> trained_steps;  // by worker, of each kIdlePeriod steps; at least 2
   double goodput = 0;
   double goodput_of_fastest = 0;  // if it trained alone, and the others not at all
@@ -37,7 +38,8 @@ struct IntervalChoice {
 };
 
 // Returns the shortest interval that hides the exchange and spends at most 4 % of the time on
-// compression, or else the longest that is allowed.
+// compression, or else the longest that is allowed. Fragments get as many turns as the latency
+// allows, for which the interval may be up to a quarter longer.
 IntervalChoice ChooseInterval(const IntervalProblem& problem);
 
 }  // namespace starling

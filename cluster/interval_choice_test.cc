@@ -37,6 +37,29 @@ TEST(IntervalChoice, CountsTheCompressorsTime) {
   EXPECT_DOUBLE_EQ(ChooseInterval(problem).goodput, 27.0 / 28);
 }
 
+TEST(IntervalChoice, GivesFragmentsAsManyTurnsAsTheLatencyAllows) {
+  IntervalProblem problem = TwoSitesAt(12.5);  // The exchange takes 26.7 steps.
+  problem.fragments = 16;
+  const IntervalChoice near = ChooseInterval(problem);
+  EXPECT_EQ(near.interval, 32);
+  EXPECT_EQ(near.delay, 2);
+  EXPECT_DOUBLE_EQ(near.goodput, 1);
+  problem.latency_ms = 9000;
+  const IntervalChoice far = ChooseInterval(problem);
+  EXPECT_EQ(far.interval, 38);
+  EXPECT_EQ(far.delay, 19);
+  EXPECT_DOUBLE_EQ(far.goodput, 1);
+}
+
+TEST(IntervalChoice, KeepsTheTurnsOfAnIntervalThatIsTooShortForTheLink) {
+  IntervalProblem problem = TwoSitesAt(12.5);
+  problem.fragments = 16;
+  problem.shortest = 16;
+  problem.longest = 16;
+  EXPECT_EQ(ChooseInterval(problem).delay, 1);
+  EXPECT_DOUBLE_EQ(ChooseInterval(problem).goodput, 0.6);
+}
+
 TEST(IntervalChoice, ASlowWorkerIdlesIfItMay) {
   IntervalProblem problem = TwoSitesAt(500);
   problem.step_ms[1] = 3200;

@@ -65,6 +65,9 @@ std::map<std::string, ElasticMethod> Methods() {
   add("overlapped_compressed", "overlapped_diloco", "", 2).mixing.compressor = halving;
   all["overlapped_compressed"].counts_tokens = true;
   add("overlapped_delayed", "overlapped_diloco", "delay: 1", 3).mixing.compressor = halving;
+  const char* const streamed =
+      "fragments: 8 scale_inner_lr: true outer_momentum: 0.6 row_weights: true";
+  add("overlapped_streamed", "overlapped_diloco", streamed, 8).counts_tokens = true;
   add("local_sgd", "local_sgd", "start_step: 3", 2);
   add("parameter_average", "local_sgd", "average_parameters: true", 2);
   add("slowmo", "slowmo", "", 2).optimizer = "sgd";
@@ -211,7 +214,7 @@ TEST(ElasticWorkerTest, TheJoinerOrItsDonorDiesAtEveryMessageOfAJoin) {
 
 TEST(ElasticWorkerTest, ADilocoJoinerCatchesUpWhileTheOthersTrain) {
   for (const char* name : {"diloco_norms", "diloco_screened", "diloco_summable", "diloco_streaming",
-                           "overlapped_compressed", "overlapped_delayed"}) {
+                           "overlapped_compressed", "overlapped_delayed", "overlapped_streamed"}) {
     SCOPED_TRACE(name);
     const ElasticMethod plain = Methods().at(name);
     ElasticMethod method = plain;

@@ -20,7 +20,7 @@ constexpr const char* kWaitRemedies[] = {
     "slower sites. Give those a smaller batch, or let them make fewer steps with "
     "train.sync_seconds or, in a script, with method=\"auto\"",
     "the link to carry its exchanges. Raise mixing.every_steps, or overlap and compress them with "
-    "methods/low_bandwidth, whose interval a script's method=\"auto\" chooses",
+    "methods/slow_link, whose interval a script's method=\"auto\" chooses",
     "averages of the whole model. Evaluate less often, or in a script use averaged(exact=False) or "
     "method=\"auto\", whose evaluations send no weights",
     "sites to join or return. A lower min_workers lets it train without them",

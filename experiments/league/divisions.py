@@ -284,6 +284,7 @@ def iid(task: Task) -> tuple[Row, ...]:
         Row("dsgd_ac", price="one-peer ring", knobs=(ORDER,), twins=("gossip.one_peer_ring",)),
         Row("ist", "", h, (), every),
         Row("low_bandwidth", price="H 2, 1 bit"),
+        Row("slow_link", price="H 2, 1 bit"),
         *compressed(task),
     )
 

@@ -130,6 +130,7 @@ starling_library(
         "//optim:condition_options",
         "//optim:engine",
         "//optim:schedule",
+        "//optim:stream_control",
         "//optim:worker",
         "//topology",
     ],

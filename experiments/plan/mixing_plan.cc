@@ -9,6 +9,7 @@
 #include "experiments/plan/faults/conditions.h"
 #include "experiments/plan/make_plugin.h"
 #include "experiments/plan/pipeline/stages.h"
+#include "optim/stream_control.h"
 
 namespace starling {
 namespace {
@@ -23,6 +24,18 @@ std::vector<ParamGroup> ParamGroupsOf(const Experiment& config) {
     if (given.has_weight_decay()) group.weight_decay = given.weight_decay();
   }
   return groups;
+}
+
+// Fragments take their turns by the number of the step, so intervals must be regular.
+absl::Status CheckTimetable(const Experiment& config, const TextLocations& locations) {
+  if (config.mixing().qsr_alpha() == 0) return absl::OkStatus();
+  ASSIGN_OR_RETURN(const auto algorithm, MakePlugin<Algorithm>(config.algorithm(), {}, locations));
+  const auto* const control = dynamic_cast<StreamControl*>(algorithm.get());
+  if (control == nullptr || control->timetable().fragments == 1) return absl::OkStatus();
+  return ProblemsStatus({{"mixing.qsr_alpha",
+                          "mixing.qsr_alpha does not go with algorithm.config.fragments, whose "
+                          "turns need equal intervals; leave one of both out"}},
+                        locations);
 }
 
 }  // namespace
@@ -65,6 +78,7 @@ absl::Status PlanSteps(int64_t steps, const Schedule::Context& length, double lr
                        kMostQsrSteps)}},
         locations);
   }
+  RETURN_IF_ERROR(CheckTimetable(config, locations));
   plan->steps = steps;
   plan->eras = MakeEras(config, plan->topology.get(), steps);
   ASSIGN_OR_RETURN(plan->schedule, MakePlugin<Schedule>(config.schedule(), length, locations));

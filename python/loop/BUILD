@@ -47,7 +47,7 @@ starling_library(
         "//experiments/plan:mixing_plan",
         "//experiments/plan/compatibility",
         "//experiments/training/rehearsal:verify_mixing",
-        "//optim:overlap_control",
+        "//optim:stream_control",
         "//topology/analysis",
     ],
 )
@@ -129,7 +129,8 @@ starling_library(
         "//optim:buffer_weights",
         "//optim:engine",
         "//optim:fragment_schedule",
-        "//optim:overlap_control",
+        "//optim:row_squares",
+        "//optim:stream_control",
     ],
 )
 

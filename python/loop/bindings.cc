@@ -104,6 +104,11 @@ std::shared_ptr<LoopPlan> MakePlan(const py::kwargs& given) {
   request.saves_gpu_memory = given["saves_gpu_memory"].cast<bool>();
   request.narrow_vectors = given["narrow_vectors"].cast<bool>();
   request.tunes_interval = given["tunes_interval"].cast<bool>();
+  request.keeps_all_errors = given["keeps_all_errors"].cast<bool>();
+  for (const std::string& name : given["half_types"].cast<std::vector<std::string>>()) {
+    const DType half = name == "F16" ? DType::kF16 : DType::kBF16;
+    request.stored_types.push_back(name.empty() ? method.dtype : half);
+  }
   request.inner_is_sgd = given["inner_is_sgd"].cast<bool>();
   request.sharded = given["sharded"].cast<bool>();
   request.one_update = given["one_update"].cast<bool>();
@@ -170,6 +175,8 @@ py::dict FactsOf(const LoopPlan& plan) {
   facts["tunes_interval"] = plan.tunes_interval;
   facts["inner_is_sgd"] = plan.inner_is_sgd;
   facts["keeps_local_steps"] = plan.has_overlap_control;
+  facts["fragments"] = plan.fragments;
+  facts["may_scale_progress"] = plan.may_scale_progress;
   facts["delay"] = plan.facts.steps_in_flight;
   return facts;
 }
@@ -195,8 +202,8 @@ std::unique_ptr<LoopWorker> StartWorker(const std::shared_ptr<LoopPlan>& plan, i
                                         uintptr_t x, uintptr_t g, py::handle transport,
                                         py::handle inner_step, py::handle sum_over_shards,
                                         py::handle replicas) {
-  const auto inner = [inner_step](int64_t offset, Buffer values, Buffer gradient) {
-    return InPython([&] { inner_step(offset, ToPython(values), ToPython(gradient)); });
+  const auto inner = [inner_step](int64_t offset, Buffer values, Buffer gradient, double lr_scale) {
+    return InPython([&] { inner_step(offset, ToPython(values), ToPython(gradient), lr_scale); });
   };
   LoopWorker::Peers peers;
   peers.replicas = ReplicasOf(*plan, replicas);
@@ -250,6 +257,7 @@ STARLING_BINDINGS(module) {
     problem.ms_per_mb = given["ms_per_mb"].cast<double>();
     problem.exchange_mb = given["exchange_mb"].cast<double>();
     problem.model_mb = given["model_mb"].cast<double>();
+    problem.fragments = given["fragments"].cast<int64_t>();
     problem.delay = given["delay"].cast<int64_t>();
     problem.shortest = given["shortest"].cast<int64_t>();
     problem.longest = given["longest"].cast<int64_t>();
@@ -274,6 +282,21 @@ STARLING_BINDINGS(module) {
         InEngine([&] { return CheckSameMethod(saved, plan.config, ignored); });
       });
 
+  py::class_<StreamControl>(module, "StreamControl")
+      .def("set_weights_are_edited", &StreamControl::SetWeightsAreEdited)
+      .def("lr_scale", &StreamControl::lr_scale)
+      .def("set_lr_scale", &StreamControl::SetLrScale)
+      .def("take_warning", &StreamControl::TakeWarning)
+      .def("rows_to_measure",
+           [](const StreamControl& control, int64_t step) {
+             const Range range = control.RowsToMeasure(step);
+             return std::pair(range.offset, range.offset + range.count);
+           })
+      .def("set_row_squares", [](StreamControl& control, uintptr_t address, int64_t count) {
+        const auto* const squares = static_cast<const float*>(MemoryAt(address));
+        control.SetRowSquares({squares, squares + count});
+      });
+
   // A worker keeps its transport, or its LoopMembers, and its callbacks alive.
   py::class_<LoopWorker>(module, "LoopWorker")
       .def(py::init(&StartWorker), py::keep_alive<1, 6>(), py::keep_alive<1, 7>(),
@@ -282,7 +305,19 @@ STARLING_BINDINGS(module) {
       .def("set_interval", &LoopWorker::SetInterval)
       .def("mixes_in", &LoopWorker::MixesIn)
       .def("fragment_in", &LoopWorker::FragmentIn)
+      .def("stream_control", &LoopWorker::stream_control,
+           py::return_value_policy::reference_internal)
+      .def("row_squares",
+           [](const LoopWorker& worker) {
+             std::vector<float> squares;
+             InEngine([&]() -> absl::Status {
+               ASSIGN_OR_RETURN(squares, worker.RowSquares());
+               return absl::OkStatus();
+             });
+             return squares;
+           })
       .def("mixes", &LoopWorker::mixes)
+      .def("lr", &LoopWorker::lr)
       .def("steps", &LoopWorker::steps)
       .def("skip_steps", &LoopWorker::SkipSteps)
       .def("norms", [](const LoopWorker& worker) { return worker.outcome().norms; })

@@ -36,13 +36,19 @@ absl::Status LoopOptimizer::Update(const UpdateArgs& args) {
   return plan_.defers_update ? absl::OkStatus() : Apply(args);
 }
 
+// An algorithm may scale the rate that it is told, as qg_dsgdm does.
+double LoopOptimizer::LrScaleOf(const UpdateArgs& args) const {
+  const double told = lrs_[plan_.reference];
+  return args.lr == told || told == 0 ? 1 : args.lr / told;
+}
+
 absl::Status LoopOptimizer::ApplyInner(const UpdateArgs& args) {
-  if (args.lr != lrs_[plan_.reference]) {
+  if (args.lr != lrs_[plan_.reference] && !plan_.has_overlap_control) {
     return absl::InvalidArgumentError(
         "the algorithm changes the learning rate, which it cannot do to a torch optimizer");
   }
   if (!args.mix.empty()) ops::WeightedSum(args.mix, args.x);
-  RETURN_IF_ERROR(inner_(args.offset, args.x, args.gradient));
+  RETURN_IF_ERROR(inner_(args.offset, args.x, args.gradient, LrScaleOf(args)));
   if (args.copy_to.count > 0) ops::Convert(args.x, args.copy_to);
   return absl::OkStatus();
 }
@@ -50,9 +56,7 @@ absl::Status LoopOptimizer::ApplyInner(const UpdateArgs& args) {
 absl::Status LoopOptimizer::Apply(const UpdateArgs& args) {
   if (plan_.has_inner) return ApplyInner(args);
   CountStep();
-  // An algorithm may scale the rate that it is told, as qg_dsgdm does.
-  const double told = lrs_[plan_.reference];
-  const double factor = args.lr == told || told == 0 ? 1 : args.lr / told;
+  const double factor = LrScaleOf(args);
   const int64_t begin = args.offset;
   const int64_t end = begin + args.x.count;
   auto run = std::partition_point(runs_.begin(), runs_.end(),

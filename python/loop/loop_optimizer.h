@@ -17,8 +17,10 @@
 
 namespace starling {
 
-// Has the torch optimizer update `x`, a range of whole tensors that begins at `offset`.
-using InnerStep = std::function<absl::Status(int64_t offset, Buffer x, Buffer gradient)>;
+// Has the torch optimizer update `x`, a range of whole tensors that begins at `offset`, with its
+// learning rates multiplied by `lr_scale`.
+using InnerStep =
+    std::function<absl::Status(int64_t offset, Buffer x, Buffer gradient, double lr_scale)>;
 
 // An Optimizer that delegates to the user's torch optimizer or to a built-in one.
 class LoopOptimizer final : public Optimizer {
@@ -52,6 +54,7 @@ class LoopOptimizer final : public Optimizer {
     int group;
   };
 
+  double LrScaleOf(const UpdateArgs& args) const;
   absl::Status ApplyInner(const UpdateArgs& args);
 
   const LoopPlan& plan_;

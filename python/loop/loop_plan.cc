@@ -15,7 +15,7 @@
 #include "experiments/plan/inner_optimizer.h"
 #include "experiments/plan/make_plugin.h"
 #include "experiments/training/rehearsal/verify_mixing.h"
-#include "optim/overlap_control.h"
+#include "optim/stream_control.h"
 #include "python/loop/torch_device.h"
 #include "topology/analysis/analysis.h"
 
@@ -168,6 +168,10 @@ absl::Status Classify(LoopPlan* plan) {
   ASSIGN_OR_RETURN(const auto algorithm, MakePlugin<Algorithm>(config.algorithm(), {}, {}));
   const std::string& name = config.algorithm().name();
   plan->has_overlap_control = dynamic_cast<OverlapControl*>(algorithm.get()) != nullptr;
+  if (const auto* const control = dynamic_cast<StreamControl*>(algorithm.get())) {
+    plan->fragments = control->timetable().fragments;
+    plan->may_scale_progress = control->may_scale_progress();
+  }
   plan->has_outer_step = plan->has_overlap_control || name == "diloco" ||
                          (name == "local_sgd" && algorithm->catch_up() != nullptr);
   const AlgorithmFacts::Exchange& exchange = plan->facts.exchange;
@@ -219,6 +223,8 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
   }
   if (!plan->members) plan->subgroups = SubgroupsOf(plan->topology.get());
   RETURN_IF_ERROR(Classify(plan));
+  plan->keeps_all_errors = request.keeps_all_errors;
+  plan->stored_types = request.stored_types;
   plan->tunes_interval = request.tunes_interval && plan->has_overlap_control && !plan->sync_seconds;
   const DType narrow = config.mixing().precision() == Mixing::F16 ? DType::kF16 : DType::kBF16;
   plan->vector_type = request.narrow_vectors ? narrow : plan->dtype;

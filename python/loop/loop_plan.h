@@ -42,6 +42,9 @@ struct LoopRequest {
   bool narrow_vectors = false;    // x and g have the type of mixing.precision.
   bool inner_is_sgd = false;      // The torch optimizer, if any, is SGD.
   bool tunes_interval = false;    // The loop chooses the interval, as under method="auto".
+  bool keeps_all_errors = false;  // Error feedback forgets nothing, whatever mixing.memory says.
+
+  std::vector<DType> stored_types;  // by tensor, in the model; may be empty without 16-bit ones
 };
 
 // A validated method with its tensor layout, from which a LoopWorker is started.
@@ -78,6 +81,12 @@ struct LoopPlan : MixingPlan {
   bool stays_in_flight = false;      // An exchange is meant to outlast its step.
   bool has_overlap_control = false;  // The algorithm is a OverlapControl.
   bool tunes_interval = false;       // as in LoopRequest, if the algorithm allows it
+
+  // These matter only to a StreamControl.
+  int64_t fragments = 1;
+  bool may_scale_progress = false;
+  bool keeps_all_errors = false;
+  std::vector<DType> stored_types;
 };
 
 // Returns those with whom `worker` ever exchanges messages by the topology, beside sums.

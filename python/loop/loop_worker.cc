@@ -10,7 +10,7 @@
 #include "experiments/plan/inner_optimizer.h"
 #include "optim/buffer_weights.h"
 #include "optim/fragment_schedule.h"
-#include "optim/overlap_control.h"
+#include "optim/row_squares.h"
 
 namespace starling {
 namespace {
@@ -65,6 +65,11 @@ absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(
   }
   ASSIGN_OR_RETURN(Engine::Parts parts, EnginePartsOf(*plan, comm, &plan->layout));
   DescribeInnerOptimizer(plan->inner_is_sgd, parts.algorithm.get());
+  worker->stream_control_ = dynamic_cast<StreamControl*>(parts.algorithm.get());
+  if (worker->stream_control_ != nullptr) {
+    worker->stream_control_->SetStoredTypes(plan->stored_types);
+    if (plan->keeps_all_errors) parts.worker.mixing.memory = 1;
+  }
   parts.worker.sum_over_shards = std::move(peers.sum_over_shards);
   parts.worker.outcome = &worker->outcome_;
   parts.worker.log = [logged = &worker->logged_](absl::string_view name, double value) {
@@ -131,18 +136,25 @@ void LoopWorker::SetTokens(double tokens) {
   engine_->SetTokens(tokens);
 }
 
-void LoopWorker::SetInterval(int64_t interval, bool applies_mean, int64_t trained_steps) {
+void LoopWorker::SetInterval(int64_t interval, int64_t delay, bool applies_mean,
+                             int64_t trained_steps) {
   interval_ = interval;
+  if (stream_control_ != nullptr) stream_control_->SetTimetable(interval, delay);
   dynamic_cast<OverlapControl&>(*engine_->algorithm()).SetNextStep(applies_mean, trained_steps);
 }
 
 bool LoopWorker::MixesIn(int64_t step) const {
   if (step < 0) return false;
+  if (plan_->fragments > 1) return !stream_control_->timetable().TurnIn(step).empty();
   if (interval_ > 0) return (step + 1) % interval_ == 0;
   return plan_->mixing_steps.MixingIn(step).has_value();
 }
 
 std::pair<int64_t, int64_t> LoopWorker::FragmentIn(int64_t step) const {
+  if (plan_->fragments > 1) {
+    const Range range = stream_control_->RangeOfStep(step);
+    return {range.offset, range.offset + range.count};
+  }
   const auto* const schedule = dynamic_cast<const FragmentSchedule*>(engine_->algorithm());
   if (schedule == nullptr) return {0, x_.count};
   const StepInfo info = StepInfoOf(*plan_, step, /*steps=*/step + 1, lr_);
@@ -150,13 +162,19 @@ std::pair<int64_t, int64_t> LoopWorker::FragmentIn(int64_t step) const {
   return {range.offset, range.offset + range.count};
 }
 
+absl::StatusOr<std::vector<float>> LoopWorker::RowSquares() const {
+  std::vector<float> squares;
+  RETURN_IF_ERROR(AppendRowSquares(optimizer_, plan_->layout, g_, {0, g_.count}, &squares));
+  return squares;
+}
+
 absl::Status LoopWorker::BeginStep() {
   StepInfo info = StepInfoOf(*plan_, steps_, /*steps=*/steps_ + 1, lr_);
   info.lr_max = lr_max();
   info.tokens = tokens_;
-  if (interval_ > 0) {
+  if (interval_ > 0 || plan_->fragments > 1) {
     info.mixes = MixesIn(steps_);
-    info.round = steps_ / interval_;
+    info.round = steps_ / (interval_ > 0 ? interval_ : plan_->config.mixing().every_steps());
   }
   mixes_ = info.mixes;
   return engine_->BeginStep(info);
@@ -173,7 +191,8 @@ absl::Status LoopWorker::EndStep() {
 
 absl::Status LoopWorker::DeferredUpdate() {
   ++steps_;
-  return optimizer_->Apply({0, x_, g_, {}, {}, lr_});
+  const double lr_scale = stream_control_ == nullptr ? 1 : stream_control_->lr_scale();
+  return optimizer_->Apply({0, x_, g_, {}, {}, lr_scale * lr_});
 }
 
 absl::Status LoopWorker::LocalStep() {

@@ -19,6 +19,7 @@
 #include "core/buffer.h"
 #include "core/state.h"
 #include "optim/engine.h"
+#include "optim/stream_control.h"
 #include "python/loop/loop_members.h"
 #include "python/loop/loop_optimizer.h"
 #include "python/loop/loop_plan.h"
@@ -53,13 +54,22 @@ class LoopWorker {
   // Takes StepInfo::tokens in the same way, for this step and the following ones.
   void SetTokens(double tokens);
 
-  // With LoopPlan::tunes_interval, replaces mixing.every_steps from the next step on.
+  // With LoopPlan::tunes_interval, replaces mixing.every_steps and the delay from the next step on.
   // The other arguments are as in OverlapControl.
-  void SetInterval(int64_t interval, bool applies_mean, int64_t trained_steps);
+  void SetInterval(int64_t interval, int64_t delay, bool applies_mean, int64_t trained_steps);
+
+  // Each turn of a timetable counts as a mixing.
   bool MixesIn(int64_t step) const;
 
-  // Returns the begin and the end of the elements that the mixing in `step` uses.
+  // Returns the begin and the end of the elements that the mixing in `step` uses. For a
+  // StreamControl, `step` must be the next one.
   std::pair<int64_t, int64_t> FragmentIn(int64_t step) const;
+
+  // Returns the algorithm as one, or null.
+  StreamControl* stream_control() const { return stream_control_; }
+
+  // Returns those of all rows, for an optimizer of Starling's (optim/row_squares.h).
+  absl::StatusOr<std::vector<float>> RowSquares() const;
 
   absl::Status BeginStep();
   absl::Status BucketReady(int bucket) { return engine_->BucketReady(bucket); }
@@ -87,6 +97,7 @@ class LoopWorker {
   const std::map<std::string, double>& logged() const { return logged_; }  // the latest values
   bool mixes() const { return mixes_; }  // in the step that has begun last
 
+  double lr() const { return lr_; }  // that the algorithm is told
   int64_t steps() const { return steps_; }
   void SkipSteps(int64_t count) { steps_ += count; }  // that do not mix, or a DeferredUpdate
 
@@ -104,7 +115,8 @@ class LoopWorker {
   AverageOutcome outcome_;
   std::map<std::string, double> logged_;
   std::unique_ptr<Engine> engine_;
-  LoopOptimizer* optimizer_ = nullptr;  // the engine's
+  LoopOptimizer* optimizer_ = nullptr;       // the engine's
+  StreamControl* stream_control_ = nullptr;  // the same
 
   int64_t steps_ = 0;
   int64_t interval_ = 0;  // 0: the plan's

@@ -35,7 +35,7 @@ def patched(script: str, diff: str) -> str:
 def with_fixed_choice(script: str) -> str:
     """Replaces method="auto", whose choice depends on timing, so that runs compare bitwise."""
     assert script.count('method="auto"') == 1
-    return script.replace('method="auto"', 'method="methods/low_bandwidth"')
+    return script.replace('method="auto"', 'method="methods/slow_link"')
 
 
 def starling(*words: str) -> str:

@@ -88,6 +88,15 @@ class UnequalSitesTest(unittest.TestCase):
         eager = {"algorithm.config.eager": True, "algorithm.config.outer_momentum": 0}
         check_equal(Run([DDP2, ONE], settings=eager).with_return(DDP3), after_mixings=False)
 
+    def test_streamed_fragments_survive_a_return_and_resume_exactly(self):
+        # Without a compressor, even this small model fills all fragments of methods/slow_link.
+        config = dict(fragments=16, scale_inner_lr=True, outer_momentum=0.6, row_weights=True)
+        algorithm = {"name": "overlapped_diloco", "config": config}
+        settings = {"mixing.every_steps": 8, "algorithm": algorithm}
+        check_equal(Run([FSDP2, DDP3], settings=settings).with_return(ONE), after_mixings=False)
+        run = Run([DDP2, FSDP3], settings=settings)
+        assert_same(in_stages((run, 11), (run, 21)), in_stages((run, 21)), 0)
+
     def test_tiles_are_those_of_the_lanes_however_a_site_holds_them(self):
         runs = Run([FSDP2, FSDP2], "sparseloco"), Run([DDP2, DDP2], "sparseloco")
         assert_same(*(in_stages((run, 3 * EVERY)) for run in runs))

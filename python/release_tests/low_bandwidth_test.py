@@ -182,17 +182,17 @@ class AutoTest(unittest.TestCase):
 
     @on(2)
     def test_a_resume_keeps_the_choice_and_so_do_the_printed_settings(self):
-        pretend(exchange_steps=0.5, compression_steps=0.19)
+        pretend(exchange_steps=0.5, compression_steps=0.79)
         loop = auto()
         text = printed_by(loop, range(10))
-        settings = ast.literal_eval(re.search(r'"methods/low_bandwidth", set=(\{.*?\})', text)[1])
-        self.assertEqual(settings, {"mixing.every_steps": 5, "algorithm.config.delay": 1})
+        settings = ast.literal_eval(re.search(r'"methods/slow_link", set=(\{.*?\})', text)[1])
+        self.assertEqual(settings, {"mixing.every_steps": 20, "algorithm.config.delay": 1})
         with loop.api.averaged(exact=False):
             weights = copy.deepcopy(loop.model.state_dict())
         state = copy.deepcopy(loop.optimizer.state_dict())
         train(*loop[:2], range(10, 27))
         pretend(exchange_steps=20)
-        for resumed in auto(), apis.started("DataParallel", "low_bandwidth", set=settings):
+        for resumed in auto(), apis.started("DataParallel", "slow_link", set=settings):
             resumed.model.load_state_dict(weights)
             resumed.optimizer.load_state_dict(copy.deepcopy(state))
             assert_same(train(*resumed[:2], range(10, 27)), loop.model, 0)

@@ -89,13 +89,16 @@ class OuterStep {
   }
 
   // Takes the step for the elements `range`, whose outer gradient is `scale` times `d`.
-  void Take(const Range& range, Buffer d, double scale = 1) {
+  void Take(const Range& range, Buffer d, double scale = 1) { Take(range, d, scale, mu_); }
+
+  // Takes it with another momentum, which must be 0 if the config's is. At 0 it leaves b alone.
+  void Take(const Range& range, Buffer d, double scale, double mu) {
     const Buffer a = anchor(range);
-    if (mu_ == 0) return ops::Axpy(-eta_ * scale, d, a);
+    if (mu == 0) return ops::Axpy(-eta_ * scale, d, a);
     const Buffer b = momentum().Slice(range.offset, range.count);
-    ops::WeightedSum({{mu_, b}, {scale, d}}, b);
+    ops::WeightedSum({{mu, b}, {scale, d}}, b);
     if (!nesterov_) return ops::Axpy(-eta_, b, a);
-    ops::WeightedSum({{1, a}, {-eta_ * scale, d}, {-eta_ * mu_, b}}, a);
+    ops::WeightedSum({{1, a}, {-eta_ * scale, d}, {-eta_ * mu, b}}, a);
   }
 
   // Sets b to 0.

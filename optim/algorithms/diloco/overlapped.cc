@@ -1,14 +1,14 @@
-// The algorithm "overlapped_diloco": DiLoCo whose exchanges overlap the whole next interval, and
-// which keeps the local steps of that interval.
+// The algorithm "overlapped_diloco": DiLoCo whose exchanges overlap the local steps that follow,
+// and which keeps those steps.
 //
-//   every step:     x_i <- x_i - lr d_i(x_i)
+//   every step:     x_i <- x_i - f lr d_i(x_i)
 //   when it mixes:  a   <- the outer step on the mean D of the previous mixing (outer_step.h)
 //                   D_i <- c (s_i - x_i)             s_i: where this worker's interval has begun
 //                   x_i, s_i <- a - k D_i            and the exchange of D_i begins
 //
 // So a worker uses the share k of its own D_i until the mean replaces it. With `delay` that happens
-// before the next mixing: x_i <- a + x_i - s_i, and s_i <- a. README.md explains the rules for c
-// and k.
+// before the next mixing: x_i <- a + x_i - s_i, and s_i <- a. With `fragments` each fragment does
+// all this by itself, in its turn (optim/timetable.h). overlapped_factors.h has c, k and f.
 //
 // With tokens the mean is weighted, and the number of workers is the total weight over the largest,
 // in the last mean. If workers idle in some steps, each token still counts alike, and the mean is
@@ -22,6 +22,8 @@
 #include <memory>
 #include <numeric>
 #include <optional>
+#include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -30,20 +32,27 @@
 #include "core/registry.h"
 #include "core/state.h"
 #include "core/status.h"
+#include "glog/logging.h"
 #include "optim/algorithm_base.h"
-#include "optim/algorithms/diloco/fragments.h"
+#include "optim/algorithms/diloco/fragment_tokens.h"
+#include "optim/algorithms/diloco/growth_watch.h"
 #include "optim/algorithms/diloco/outer_step.h"
 #include "optim/algorithms/diloco/overlapped.pb.h"
+#include "optim/algorithms/diloco/overlapped_factors.h"
+#include "optim/algorithms/diloco/row_weights.h"
 #include "optim/algorithms/diloco/screening.h"
+#include "optim/algorithms/diloco/streamed_pieces.h"
+#include "optim/algorithms/diloco/weight_rounding.h"
 #include "optim/exact_average.h"
-#include "optim/overlap_control.h"
+#include "optim/row_squares.h"
+#include "optim/stream_control.h"
 
 namespace starling {
 namespace {
 
 using built_in::OverlappedDilocoConfig;
 
-class OverlappedDiloco final : public AlgorithmBase, public OverlapControl, private CatchUp {
+class OverlappedDiloco final : public AlgorithmBase, public StreamControl, private CatchUp {
  public:
   static absl::StatusOr<std::unique_ptr<Algorithm>> Create(const OverlappedDilocoConfig& config,
                                                            const Context&) {
@@ -51,7 +60,10 @@ class OverlappedDiloco final : public AlgorithmBase, public OverlapControl, priv
   }
 
   explicit OverlappedDiloco(const OverlappedDilocoConfig& config)
-      : config_(config), outer_(config) {}
+      : config_(config), outer_(config) {
+    timetable_.fragments = std::max(config.fragments(), 1);
+    timetable_.delay = config.delay();
+  }
 
   AlgorithmFacts facts() const override {
     AlgorithmFacts facts;
@@ -61,87 +73,82 @@ class OverlappedDiloco final : public AlgorithmBase, public OverlapControl, priv
     facts.takes_new_parameters = true;
     facts.takes_membership = true;
     facts.survives_cuts = true;
-    facts.own_pace = !config_.has_delay();
+    facts.own_pace = !(config_.has_delay() || streams() || config_.scale_inner_lr());
     facts.state_is_shared = true;
     facts.takes_shards = true;
     facts.takes_tokens = true;
     facts.takes_norms = config_.has_reject_above();
     if (facts.takes_norms) facts.needs_same_layout = "reject_above exchanges norms";
+    if (streams() || config_.row_weights()) {
+      facts.needs_same_layout = "fragments and row_weights look at all layers of a worker";
+    }
     return facts;
   }
 
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
-    if (config_.delay() >= worker.mixing.every_steps) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          "delay is ", config_.delay(), ", but mixing.every_steps is ", worker.mixing.every_steps,
-          "; delay must be less, or absent to overlap the whole interval"));
-    }
+    RETURN_IF_ERROR(CheckDelay(worker.mixing.every_steps));
+    timetable_.interval = worker.mixing.every_steps;
     RETURN_IF_ERROR(outer_.Start(x, worker.mixing));
     ASSIGN_OR_RETURN(start_, MakeArena(x.count, x.type, outer_.place()));
     RETURN_IF_ERROR(outer_.Move(x, start_.buffer()));
-    pieces_ = {*worker.layout, {}};
-    int64_t scratch = x.count;
-    if (worker.mixing.compressor != nullptr) {  // Only messages stay in flight.
-      const int64_t most = std::max(kSmallestPiece, x.count / 16);
-      scratch = CutBucketsIntoPieces(most, /*whole_tensors=*/true, &pieces_);
-    }
+    RETURN_IF_ERROR(rounding_.Start(*worker.layout, stored_types_, outer_.place()));
+    pieces_ = StreamedPieces(worker, static_cast<int>(timetable_.fragments));
+    // With a compressor, only messages stay in flight.
+    const int64_t scratch = worker.mixing.compressor == nullptr ? x.count : pieces_.largest();
     ASSIGN_OR_RETURN(scratch_, MakeArena(scratch, x.type, outer_.place()));
     Worker by_piece = worker;
-    by_piece.layout = &pieces_.layout;
+    by_piece.layout = &pieces_.layout();
     if (outer_.is_apart()) by_piece.place = Place::kHost;
     ASSIGN_OR_RETURN(average_, ExactAverage::Create(by_piece, x.type));
+    if (config_.row_weights() && !inner_is_sgd_) row_weights_.emplace(&pieces_.layout());
     members_.resize(worker.count);
     std::iota(members_.begin(), members_.end(), 0);
     x_ = x;
+    g_ = g;
+    tokens_ = FragmentTokens(timetable_.fragments);
+    unapplied_ = streams() ? Turn() : Turn{0, 1};
     is_in_flight_ = false;
     effective_workers_ = 0;
     last_mixing_step_ = -1;
+    StartScales();
     return AlgorithmBase::Start(worker, x, g);
   }
 
   absl::Status OnBucketReady(const StepInfo& info, int b) override {
-    return worker().optimizer->Update(UpdateOf(info, b));
+    UpdateArgs update = UpdateOf(info, b);
+    update.lr *= scales_.lr;
+    return worker().optimizer->Update(update);
   }
 
   absl::Status OnStepEnd(const StepInfo& info) override {
-    if (!info.mixes) {
+    const Turn turn = streams() ? timetable_.TurnIn(info.step) : Turn{0, info.mixes ? 1 : 0};
+    if (turn.empty()) {
       const bool is_due = config_.has_delay() && info.step == last_mixing_step_ + config_.delay();
-      return applies_mean_.value_or(is_due) && last_mixing_step_ >= 0 ? ApplyMean()
-                                                                      : absl::OkStatus();
+      if (!applies_mean_.value_or(is_due) || last_mixing_step_ < 0) return absl::OkStatus();
     }
     RETURN_IF_ERROR(Quiesce());
-    const Factors factors = FactorsFor(info.step - last_mixing_step_);
-    last_mixing_step_ = info.step;
-    for (int piece = 0; piece < piece_count(); ++piece) {
-      ASSIGN_OR_RETURN(const Buffer progress, SubtractXFromStart(piece));
-      ops::Scale(factors.progress_scale, progress);
+    for (int64_t fragment = unapplied_.first; fragment < unapplied_.end; ++fragment) {
+      if (!turn.Contains(fragment)) RETURN_IF_ERROR(ApplyMean(fragment));
     }
-    if (info.tokens || config_.has_reject_above()) RETURN_IF_ERROR(BeginWeighing(info));
-    for (int piece = 0; piece < piece_count(); ++piece) {
-      const Buffer start = Part(start_.buffer(), piece);
-      const Buffer d = Scratch(piece);
-      ops::Copy(start, d);
-      ops::WeightedSum({{1, outer_.anchor(range(piece))}, {-factors.own_share, d}}, start);
-      RETURN_IF_ERROR(outer_.Move(start, Part(x_, piece)));
-      RETURN_IF_ERROR(average_->Begin(info.round, piece, d));
-    }
-    is_in_flight_ = true;
-    return absl::OkStatus();
+    if (streams()) unapplied_ = turn;
+    return turn.empty() ? absl::OkStatus() : Send(info, turn);
   }
 
   absl::Status Quiesce() override {
     if (!is_in_flight_) return absl::OkStatus();
     is_in_flight_ = false;
     if (screen_) RETURN_IF_ERROR(EndWeighing().status());
-    bool has_weight = false;
-    for (int piece = 0; piece < piece_count(); ++piece) {
+    if (row_weights_) RETURN_IF_ERROR(row_weights_->End(weights_by_rank_));
+    if (empty_sum_ != nullptr) RETURN_IF_ERROR(std::exchange(empty_sum_, nullptr)->Wait());
+    has_weight_ = false;
+    for (const int piece : pieces_.Of(unapplied_)) {
       RETURN_IF_ERROR(average_->End(piece));
-      has_weight = average_->counted_any(piece);
-      if (has_weight) TakeOuterStep(piece);
+      has_weight_ = average_->counted_any(piece);
+      if (has_weight_) TakeOuterStep(piece);
     }
-    if (!has_weight) return absl::OkStatus();
-    ReportSharesOfTokens();
-    return worker().on_outer_step ? worker().on_outer_step() : absl::OkStatus();
+    if (has_weight_) ReportSharesOfTokens();
+    const bool is_shown = worker().on_outer_step && (has_weight_ || shows_every_turn());
+    return is_shown ? worker().on_outer_step() : absl::OkStatus();
   }
 
   // The mean of s_i - x_i is still the workers' mean progress.
@@ -156,6 +163,8 @@ class OverlappedDiloco final : public AlgorithmBase, public OverlapControl, priv
   absl::Status VisitState(StateVisitor* visitor) override {
     RETURN_IF_ERROR(VisitShared(visitor));
     RETURN_IF_ERROR(visitor->Visit("interval_start", start_.buffer()));
+    if (streams()) RETURN_IF_ERROR(tokens_.VisitState(visitor));
+    if (row_weights_) RETURN_IF_ERROR(row_weights_->VisitState(visitor));
     return average_->VisitState(visitor);
   }
 
@@ -164,6 +173,33 @@ class OverlappedDiloco final : public AlgorithmBase, public OverlapControl, priv
     applies_mean_ = applies_mean;
     trained_steps_ = trained_steps;
   }
+
+  void SetStoredTypes(std::vector<DType> types) override { stored_types_ = std::move(types); }
+  void SetWeightsAreEdited() override { weights_are_edited_ = true; }
+  bool may_scale_progress() const override {
+    return !config_.scale_inner_lr() && !config_.has_progress_scale();
+  }
+
+  Timetable timetable() const override { return timetable_; }
+  void SetTimetable(int64_t interval, int64_t delay) override {
+    timetable_.interval = interval;
+    timetable_.delay = delay;
+  }
+
+  Range RangeOfStep(int64_t step) const override {
+    return pieces_.Hull({unapplied_, timetable_.TurnIn(step)});
+  }
+
+  double lr_scale() const override { return scales_.lr; }
+  void SetLrScale(double scale) override { scales_.lr = scale; }
+
+  Range RowsToMeasure(int64_t step) const override {
+    if (!MeasuresRowsIn(step)) return {};
+    return pieces_.Hull({streams() ? timetable_.TurnIn(step) : Turn{0, 1}});
+  }
+  void SetRowSquares(std::vector<float> squares) override { given_squares_ = std::move(squares); }
+
+  std::string TakeWarning() override { return std::exchange(warning_, ""); }
 
   CatchUp* catch_up() override { return this; }
 
@@ -181,15 +217,28 @@ class OverlappedDiloco final : public AlgorithmBase, public OverlapControl, priv
 
   absl::Status SetOut() override {
     ops::Copy(outer_.anchor({0, x_.count}), start_.buffer());
+    rounding_.Round({0, x_.count}, start_.buffer());
     return outer_.Move(start_.buffer(), x_);
   }
 
  private:
-  static constexpr int64_t kSmallestPiece = 1 << 18;  // elements; each piece is a message
-  static constexpr double kOneWorker = 1 << 10;       // in effective_workers_
+  static constexpr double kOneWorker = 1 << 10;  // in effective_workers_
 
-  int piece_count() const { return static_cast<int>(pieces_.layout.buckets.size()); }
-  const Range& range(int piece) const { return pieces_.layout.buckets[piece]; }
+  // Second moments change little in fewer steps than these, so sending them would waste bytes.
+  static constexpr int64_t kStepsPerRowSquares = 8;
+
+  // The factors that outlast the turn which has set them.
+  struct Scales {
+    double lr = 1;
+    double momentum = 0;
+  };
+
+  bool streams() const { return timetable_.fragments > 1; }
+
+  // A joiner needs these counters also after a turn without an outer step.
+  bool shows_every_turn() const { return streams() || config_.scale_inner_lr(); }
+
+  const Range& range(int piece) const { return pieces_.range(piece); }
   Buffer Part(Buffer vector, int piece) const {
     return vector.Slice(range(piece).offset, range(piece).count);
   }
@@ -200,25 +249,44 @@ class OverlappedDiloco final : public AlgorithmBase, public OverlapControl, priv
     return scratch_.buffer().Slice(0, range(piece).count);
   }
 
-  // The factors c and k.
-  struct Factors {
-    double progress_scale;
-    double own_share;
-  };
-
-  Factors FactorsFor(int64_t steps) const {
-    const auto interval = static_cast<double>(std::max<int64_t>(steps, 1));
-    auto workers = static_cast<double>(members_.size());
-    if (effective_workers_ > 0) {
-      workers = std::min(workers, static_cast<double>(effective_workers_) / kOneWorker);
+  absl::Status CheckDelay(int64_t interval) const {
+    if (config_.delay() < interval || (streams() && config_.delay() == interval)) {
+      return absl::OkStatus();
     }
-    const double exponent = std::min(inner_is_sgd_ ? 0.25 : 0.5, 1 / interval);
-    const double scale =
-        config_.has_progress_scale() ? config_.progress_scale() : std::pow(workers, exponent);
-    if (config_.has_own_share()) return {scale, config_.own_share()};
-    double share = std::clamp(3 / interval, 0.5, 1.0);
-    if (inner_is_sgd_) share = std::min(share, 0.75 / scale);
-    return {scale, std::max(share, 1 / workers)};  // The mean holds at least that much.
+    return absl::InvalidArgumentError(
+        absl::StrCat("delay is ", config_.delay(), ", but mixing.every_steps is ", interval,
+                     streams() ? "; delay must not be more"
+                               : "; delay must be less, or absent to overlap the whole interval"));
+  }
+
+  OverlapSetting SettingFor(int64_t interval) const {
+    Timetable timetable = timetable_;
+    timetable.interval = interval;
+    OverlapSetting setting;
+    setting.workers = static_cast<double>(members_.size());
+    if (effective_workers_ > 0) {
+      setting.workers =
+          std::min(setting.workers, static_cast<double>(effective_workers_) / kOneWorker);
+    }
+    setting.interval = static_cast<double>(interval);
+    setting.steps_in_flight = static_cast<double>(timetable.steps_in_flight());
+    setting.inner_is_sgd = inner_is_sgd_;
+    setting.weights_are_edited = weights_are_edited_;
+    return setting;
+  }
+
+  // Across sites, the number of members is not known yet. So the first steps count on two.
+  void StartScales() {
+    OverlapSetting setting = SettingFor(timetable_.interval);
+    setting.workers = std::min(setting.workers, 2.0);
+    const OverlapFactors factors = FactorsFor(config_, setting);
+    scales_.lr = std::min(factors.lr_scale, 1.0);
+    scales_.momentum = factors.momentum;
+  }
+
+  // Steps without momentum leave b alone, so it must not outlast them.
+  void ClearMomentumIfItEnds(double earlier_momentum) {
+    if (earlier_momentum != 0 && scales_.momentum == 0) outer_.Stop();
   }
 
   // Replaces a piece of s_i by s_i - x_i, and returns it.
@@ -233,52 +301,131 @@ class OverlappedDiloco final : public AlgorithmBase, public OverlapControl, priv
     return start;
   }
 
-  absl::Status ApplyMean() {
-    RETURN_IF_ERROR(Quiesce());
-    for (int piece = 0; piece < piece_count(); ++piece) {
+  absl::Status ApplyMean(int64_t fragment) {
+    for (const int piece : pieces_.Of({fragment, fragment + 1})) {
       const Buffer anchor = outer_.anchor(range(piece));
+      const Buffer x = Scratch(piece);
       ASSIGN_OR_RETURN(const Buffer start, SubtractXFromStart(piece));
-      ops::WeightedSum({{1, anchor}, {-1, start}}, start);
-      RETURN_IF_ERROR(outer_.Move(start, Part(x_, piece)));
-      ops::Copy(anchor, start);
+      ops::WeightedSum({{1, anchor}, {-1, start}}, x);
+      if (rounding_.rounds_any()) {  // s_i - x_i must stay what the local steps have made it.
+        rounding_.Round(range(piece), x);
+        ops::Add(x, start);
+      } else {
+        ops::Copy(anchor, start);
+      }
+      RETURN_IF_ERROR(outer_.Move(x, Part(x_, piece)));
     }
     return absl::OkStatus();
   }
 
-  // Expects D_i in start_. The norm is added up by tensor, so that no bit depends on buckets.
-  absl::StatusOr<Contribution> OwnContribution(const StepInfo& info) const {
-    double tokens = info.tokens.value_or(0);
+  absl::Status Send(const StepInfo& info, const Turn& turn) {
+    const int64_t interval =
+        streams() ? timetable_.interval : std::max<int64_t>(info.step - last_mixing_step_, 1);
+    const int64_t round = streams() ? info.step : info.round;
+    const OverlapFactors factors = FactorsFor(config_, SettingFor(interval));
+    const Scales earlier = std::exchange(scales_, {factors.lr_scale, factors.momentum});
+    ClearMomentumIfItEnds(earlier.momentum);
+    last_mixing_step_ = info.step;
+
+    for (const int piece : pieces_.Of(turn)) {
+      ASSIGN_OR_RETURN(const Buffer progress, SubtractXFromStart(piece));
+      if (factors.progress_scale != 1) ops::Scale(factors.progress_scale, progress);
+    }
+    WatchGrowth(turn, interval);
+    ASSIGN_OR_RETURN(const bool undoes_momentum, UndoesMomentum(turn));
+    // A mean often lies halfway between two 16-bit values, where the least residual moves a weight.
+    const bool forgets_errors = undoes_momentum || (info.lr == 0 && rounding_.rounds_any());
+    if (info.tokens || config_.has_reject_above()) {
+      RETURN_IF_ERROR(BeginWeighing(info, turn, round));
+    }
+    if (MeasuresRowsIn(info.step)) RETURN_IF_ERROR(BeginRowSquares(turn, round));
+
+    for (const int piece : pieces_.Of(turn)) {
+      const Buffer start = Part(start_.buffer(), piece);
+      const Buffer d = Scratch(piece);
+      ops::Copy(start, d);
+      ops::WeightedSum({{1, outer_.anchor(range(piece))}, {-factors.own_share, d}}, start);
+      rounding_.Round(range(piece), start);
+      RETURN_IF_ERROR(outer_.Move(start, Part(x_, piece)));
+      if (row_weights_) RETURN_IF_ERROR(row_weights_->Apply(piece, d));
+      if (forgets_errors) average_->ForgetErrorsOf(piece);
+      RETURN_IF_ERROR(average_->Begin(round, piece, d));
+    }
+    is_in_flight_ = true;
+    // All shards of a site commit together, also one that has nothing in this turn.
+    if (pieces_.Of(turn).empty() && !screen_ && worker().is_live && members_.size() > 1) {
+      ASSIGN_OR_RETURN(empty_sum_, worker().comm->AllReduceSum(members_, {1, round}, {}, {}));
+    }
+    return absl::OkStatus();
+  }
+
+  // Expects D_i in start_, as the next two do.
+  void WatchGrowth(const Turn& turn, int64_t interval) {
+    if (worker().dry_run) return;
+    if (growth_.is_sampling()) growth_.Add(pieces_.Dot(turn, start_.buffer(), start_.buffer()));
+    if (turn.end < timetable_.fragments) return;
+    const Buffer anchor = outer_.anchor({0, x_.count});
+    const auto norm_of_weights = [anchor] { return std::sqrt(ops::Dot(anchor, anchor)); };
+    if (!growth_.EndInterval(interval, norm_of_weights)) return;
+    warning_ = kGrowthWarning;
+    const bool has_loop = worker().outcome != nullptr;  // which takes the warning
+    if (!has_loop && worker().id == members_[0]) LOG(WARNING) << warning_;
+  }
+
+  // Returns whether the local steps have taken back much of the last outer steps. They have then
+  // made up for the errors of compression too, and error feedback would correct those twice.
+  absl::StatusOr<bool> UndoesMomentum(const Turn& turn) {
+    constexpr double kLeastCosine = -1.0 / 3;
+    const bool has_errors = worker().mixing.compressor != nullptr;
+    if (!config_.scale_inner_lr() || scales_.momentum == 0 || !has_errors) return false;
+    const Buffer d = start_.buffer();
+    const Buffer b = outer_.momentum();
+    double products[] = {pieces_.Dot(turn, d, b), pieces_.Dot(turn, d, d), pieces_.Dot(turn, b, b)};
+    // Pipeline stages must treat a tensor that they share alike.
+    const bool is_stage = worker().layout->inputs > 0 || worker().layout->outputs > 0;
+    if (is_stage && worker().sum_over_shards) {
+      for (double& product : products) RETURN_IF_ERROR(worker().sum_over_shards(&product, nullptr));
+    }
+    return products[0] < kLeastCosine * std::sqrt(products[1] * products[2]);
+  }
+
+  // The norm is added up by tensor, so that no bit depends on buckets.
+  absl::StatusOr<Contribution> OwnContribution(const StepInfo& info, const Turn& turn) {
+    Trained trained =
+        tokens_.Take(turn, {info.tokens.value_or(0), static_cast<double>(trained_steps_)});
     double squares = 0;
-    for (const TensorInfo& tensor : pieces_.layout.tensors) {
-      const Buffer d = start_.buffer().Slice(tensor.offset, tensor.count);
-      squares += ops::Dot(d, d);
+    for (const int piece : pieces_.Of(turn)) {
+      for (const TensorInfo& tensor : TensorsIn(pieces_.layout(), range(piece))) {
+        const Buffer d = start_.buffer().Slice(tensor.offset, tensor.count);
+        squares += ops::Dot(d, d);
+      }
     }
     if (worker().sum_over_shards) {
-      RETURN_IF_ERROR(worker().sum_over_shards(&squares, info.tokens ? &tokens : nullptr));
+      RETURN_IF_ERROR(worker().sum_over_shards(&squares, info.tokens ? &trained.tokens : nullptr));
     }
     Contribution own;
-    own.anchor = worker().is_live ? outer_.Checksum(info.round) : 0;
-    own.steps = static_cast<double>(trained_steps_);
-    if (trained_steps_ > 0) {
-      own.tokens = tokens / own.steps;
+    own.anchor = worker().is_live && turn.first == 0 ? outer_.Checksum(info.round) : 0;
+    own.steps = trained.steps;
+    if (trained.steps > 0) {
+      own.tokens = trained.tokens / own.steps;
       own.norm = std::sqrt(squares);
     }
     return own;
   }
 
   // Gathered messages are weighted by their receivers, so no worker has to wait for the weights.
-  absl::Status BeginWeighing(const StepInfo& info) {
-    ASSIGN_OR_RETURN(const Contribution own, OwnContribution(info));
-    RETURN_IF_ERROR(screen_.emplace().Begin(worker(), members_, /*stream=*/2, info.round, own));
+  absl::Status BeginWeighing(const StepInfo& info, const Turn& turn, int64_t round) {
+    ASSIGN_OR_RETURN(const Contribution own, OwnContribution(info, turn));
+    RETURN_IF_ERROR(screen_.emplace().Begin(worker(), members_, /*stream=*/2, round, own));
     const Compressor* const compressor = worker().mixing.compressor;
     bool is_rejected = !std::isfinite(own.norm);
     if (compressor == nullptr || compressor->summable() || config_.has_reject_above()) {
       ASSIGN_OR_RETURN(is_rejected, EndWeighing());
     } else {
-      const bool sends = !is_rejected && trained_steps_ > 0;
+      const bool sends = !is_rejected && own.steps > 0;
       average_->SetWeights(std::vector<double>(worker().count, sends ? 1 : 0));
     }
-    return is_rejected ? DiscardLocalState() : absl::OkStatus();
+    return is_rejected ? DiscardLocalState(turn) : absl::OkStatus();
   }
 
   // Returns whether this worker is rejected.
@@ -286,6 +433,7 @@ class OverlappedDiloco final : public AlgorithmBase, public OverlapControl, priv
     ASSIGN_OR_RETURN(const Screened screened, screen_->End(worker(), {config_.reject_above()}));
     screen_.reset();
     average_->SetWeights(screened.weights);
+    weights_by_rank_ = screened.weights;
     steps_by_rank_ = screened.steps;
     double weights = 0;
     double tokens = 0;
@@ -306,12 +454,31 @@ class OverlappedDiloco final : public AlgorithmBase, public OverlapControl, priv
     return screened.is_rejected;
   }
 
-  // What has spoiled D_i has spoiled the inner optimizer and the error feedback as well.
-  absl::Status DiscardLocalState() {
-    ops::Zero(start_.buffer());
+  // What has spoiled D_i has spoiled the other fragments, the inner optimizer and the error
+  // feedback as well.
+  absl::Status DiscardLocalState(const Turn& turn) {
+    if (streams()) RETURN_IF_ERROR(SetOut());
+    for (const int piece : pieces_.Of(turn)) ops::Zero(Part(start_.buffer(), piece));
     average_->ForgetErrors();
     if (worker().outcome != nullptr) ++worker().outcome->rejections;
     return worker().optimizer->Start(*worker().layout, x_.type, x_.place);
+  }
+
+  bool MeasuresRowsIn(int64_t step) const {
+    const int64_t intervals = (kStepsPerRowSquares + timetable_.interval - 1) / timetable_.interval;
+    return row_weights_ && step / timetable_.interval % intervals == 0;
+  }
+
+  absl::Status BeginRowSquares(const Turn& turn, int64_t round) {
+    if (!given_squares_) {
+      given_squares_.emplace();
+      for (const int piece : pieces_.Of(turn)) {
+        RETURN_IF_ERROR(AppendRowSquares(worker().optimizer, *worker().layout, g_, range(piece),
+                                         &*given_squares_));
+      }
+    }
+    const std::vector<float> squares = *std::exchange(given_squares_, std::nullopt);
+    return row_weights_->Begin(worker(), members_, round, pieces_.Of(turn), squares);
   }
 
   // The average has reported the weights of one step of each worker.
@@ -323,18 +490,39 @@ class OverlappedDiloco final : public AlgorithmBase, public OverlapControl, priv
     for (double& share : shares) share /= total;
   }
 
-  void TakeOuterStep(int piece) { outer_.Take(range(piece), Scratch(piece), idle_factor_); }
+  void TakeOuterStep(int piece) {
+    outer_.Take(range(piece), Scratch(piece), idle_factor_, scales_.momentum);
+  }
 
+  // All are shown as integers, which a loop treats as counters and not as parameters.
   absl::Status VisitCounters(StateVisitor* visitor) {
     RETURN_IF_ERROR(
         visitor->Visit("last_mixing_step", AsBuffer(absl::MakeSpan(&last_mixing_step_, 1))));
-    return visitor->Visit("effective_workers", AsBuffer(absl::MakeSpan(&effective_workers_, 1)));
+    RETURN_IF_ERROR(
+        visitor->Visit("effective_workers", AsBuffer(absl::MakeSpan(&effective_workers_, 1))));
+    if (streams()) RETURN_IF_ERROR(visitor->Visit("last_turn", {&unapplied_, 2, DType::kI64}));
+    if (config_.scale_inner_lr()) {
+      RETURN_IF_ERROR(visitor->Visit("scales", {&scales_, 2, DType::kI64}));
+    }
+    const bool has_turn = 0 <= unapplied_.first && unapplied_.first <= unapplied_.end &&
+                          unapplied_.end <= timetable_.fragments;
+    const bool has_scales = scales_.lr > 0 && std::isfinite(scales_.lr) && scales_.momentum >= 0 &&
+                            scales_.momentum < 1;
+    if (has_turn && has_scales) return absl::OkStatus();
+    return absl::InvalidArgumentError("the state is damaged: its last_turn or scales are invalid");
   }
 
   absl::Status VisitOuterStep(bool repeats, StateVisitor* visitor) {
+    const double earlier_momentum = scales_.momentum;
     RETURN_IF_ERROR(VisitCounters(visitor));
+    ClearMomentumIfItEnds(earlier_momentum);
     RETURN_IF_ERROR(visitor->Visit("idle_factor", AsBuffer(absl::MakeSpan(&idle_factor_, 1))));
-    for (int piece = 0; piece < piece_count(); ++piece) {
+    int64_t has_step = !shows_every_turn() || has_weight_;
+    if (shows_every_turn()) {
+      RETURN_IF_ERROR(visitor->Visit("has_step", AsBuffer(absl::MakeSpan(&has_step, 1))));
+    }
+    if (has_step == 0) return absl::OkStatus();
+    for (const int piece : pieces_.Of(unapplied_)) {
       RETURN_IF_ERROR(average_->VisitMean(piece, Scratch(piece), repeats, visitor));
       if (repeats) TakeOuterStep(piece);
     }
@@ -342,22 +530,39 @@ class OverlappedDiloco final : public AlgorithmBase, public OverlapControl, priv
   }
 
   const OverlappedDilocoConfig config_;
+  Timetable timetable_;
   OuterStep outer_;
-  Fragments pieces_;  // Only its layout is used, whose buckets are the pieces.
+  StreamedPieces pieces_;
+  WeightRounding rounding_;
   Buffer x_;
+  Buffer g_;
   Arena start_;  // s_i, and D_i for a moment in each mixing
   Arena scratch_;
   std::unique_ptr<ExactAverage> average_;
+  std::optional<RowWeights> row_weights_;
+  FragmentTokens tokens_;
+  GrowthWatch growth_;
+  std::string warning_;
   std::vector<int> members_;
-  bool inner_is_sgd_ = false;
-  std::optional<bool> applies_mean_;
-  int64_t trained_steps_ = 1;
+  Scales scales_;
+  Turn unapplied_;  // the last turn, while x lacks its mean; without fragments always the model
   int64_t last_mixing_step_ = -1;
   int64_t effective_workers_ = 0;  // in fixed point; 0 without a weighted mean so far
 
+  // A plan or a loop sets these.
+  bool inner_is_sgd_ = false;
+  bool weights_are_edited_ = false;
+  std::vector<DType> stored_types_;
+  std::optional<bool> applies_mean_;
+  int64_t trained_steps_ = 1;
+  std::optional<std::vector<float>> given_squares_;
+
   // These belong to the latest exchange.
   bool is_in_flight_ = false;
+  bool has_weight_ = false;
   std::optional<PendingScreen> screen_;
+  std::unique_ptr<Work> empty_sum_;
+  std::vector<double> weights_by_rank_;
   std::vector<double> steps_by_rank_;
   double idle_factor_ = 1;  // the largest number of trained steps over their weighted mean
 };

@@ -243,10 +243,20 @@ def _matrix_product(
     torch.mm(left, right, out=out.view(sizes[0], sizes[5]))
 
 
+def _multiply_rows(tensors: list[float], weights: torch.Tensor, values: torch.Tensor) -> None:
+    """`tensors` has the offset, the rows and the elements of each tensor in `values`."""
+    offsets, rows, counts = ([int(number) for number in tensors[i::3]] for i in range(3))
+    by_tensor = weights.to(values.device).split(rows)
+    for offset, count, of_rows in zip(offsets, counts, by_tensor, strict=True):
+        if count:
+            values[offset : offset + count].view(len(of_rows), -1).mul_(of_rows[:, None])
+
+
 _OPERATIONS: dict[str, Callable[..., object]] = {
     "zero": lambda _, x: x.zero_(),
     "convert": lambda _, source, target: target.copy_(source),
     "multiply": lambda _, x, y: y.mul_(x),
+    "multiply_rows": _multiply_rows,
     "normalize": _normalize,
     "matrix_product": _matrix_product,
     "weighted_sum": _weighted_sum,

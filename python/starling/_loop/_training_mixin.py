@@ -148,7 +148,7 @@ class TrainingMixin:
         first = self._trainings.first
         history = first.session.membership.history
         if first.stepper.tuner is not None:
-            history[CHOICES] = first.stepper.tuner.schedule.history()
+            history[CHOICES] = first.stepper.tuner.history()
         return history
 
     @property

@@ -24,7 +24,8 @@ ORIGIN = "origin"  # a state's run and its place there, which only sites record
 AUTO = "auto"  # the AutoSchedule of method="auto"
 LANES = "lanes"  # the number of lanes, which states from earlier releases lack
 PROPERTIES = "properties"  # what a site must still have when it resumes
-OPTIONAL_KEYS = AUTO, LANES, ORIGIN, PROPERTIES
+EDITS = "edits"  # whether the script was seen to change the weights between steps
+OPTIONAL_KEYS = AUTO, EDITS, LANES, ORIGIN, PROPERTIES
 _Path = tuple[str | int, ...]
 
 
@@ -160,6 +161,14 @@ class _LoadTarget:
                 self._drop((*path, name))
             elif levels > 1:
                 self._drop_absent_parts((*path, name), levels - 1)
+            else:
+                self._drop_absent_entries((*path, name, "engine"))
+
+    def _drop_absent_entries(self, path: _Path) -> None:
+        """A checkpoint of another recipe has other state. The resume checks what has come."""
+        for name in [*self._value_at(path[:-1]).get(path[-1], ())]:
+            if ".".join(map(str, (*path, name))) not in self._stored:
+                self._drop((*path, name))
 
     def _request_record(self, path: _Path) -> None:
         """Asks for the top-level record just as the checkpoint has it, if it has one."""

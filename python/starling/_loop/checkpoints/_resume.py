@@ -112,10 +112,20 @@ def _check_model(session: Session, reconciler: StateReconciler, record: Record) 
             raise ConfigError(f"the state is that of another model: it has no such buffer {name}")
 
 
+def _adopt_method(stepper: Stepper, saved: str) -> None:
+    session = stepper.session
+    facts = session.facts
+    session.adopt_saved_method(saved)
+    if session.facts is not facts:
+        session.parameters.read()
+        stepper.restart()
+
+
 def _check_record(
-    session: Session, reconciler: StateReconciler, record: Record
+    stepper: Stepper, reconciler: StateReconciler, record: Record
 ) -> LoadedWeights | None:
     """Refuses a record that does not fit this worker, model and method."""
+    session = stepper.session
     reports = _LoadReports(session, reconciler.count_resume())
     here = _saved_state.place(session)
     loaded = None
@@ -129,7 +139,7 @@ def _check_record(
         "workers differ, so each process saves and loads its own, or all load that of worker 0"
     )
     try:
-        session.plan.engine_plan.check_same_method(record["method"])
+        _adopt_method(stepper, record["method"])
         if of_other_shard or (of_other_worker and record["worker"] != 0):
             raise refusal
         if "tensors" in record:
@@ -220,7 +230,7 @@ def load(
     reconciler.check_before_joining("load_state_dict()")
     if session.facts.is_elastic and not session.facts.has_topology:
         record = {**record, "workers": session.facts.workers}  # It is only an upper bound.
-    loaded = _check_record(session, reconciler, record)
+    loaded = _check_record(stepper, reconciler, record)
     saved_schedule = record.get(_saved_state.AUTO)
     session.site_properties.restore(record.get(_saved_state.PROPERTIES) or "{}")
     schedule = AutoSchedule.from_text(saved_schedule) if saved_schedule else None
@@ -256,6 +266,7 @@ def load(
         _engine_state.restore(session.engine, kept, is_exact)
     session.resume_in(lanes)
     stepper.resume_at(int(entries["steps"]), record.get("tokens", 0) if is_exact else 0)
+    stepper.edit_watch.restore(bool(record.get(_saved_state.EDITS)))
     if stepper.tuner is not None:
         stepper.tuner.restore(schedule, stepper.steps, has_own_progress=is_exact)
     session.restore_bytes_sent(record.get("bytes_sent", 0))

@@ -29,6 +29,7 @@ from starling._loop.plan import _engine_state
 
 KEY = _load_planner.KEY
 AUTO = _load_planner.AUTO
+EDITS = _load_planner.EDITS
 LANES = _load_planner.LANES
 ORIGIN = _load_planner.ORIGIN
 PROPERTIES = _load_planner.PROPERTIES
@@ -94,6 +95,8 @@ def _record(
     if origin is not None:
         record[ORIGIN] = origin
         record[PROPERTIES] = session.site_properties.to_text()
+    if session.facts.keeps_local_steps:
+        record[EDITS] = stepper.edit_watch.has_found
     if stepper.tuner is not None:
         record[AUTO] = stepper.tuner.schedule.to_text()
     return record
@@ -204,6 +207,7 @@ def _record_in(in_group: Mapping[str, Any], position: Mapping[str, int]) -> Reco
     run = {key: in_group[key] for key in (*_RUN_KEYS, "steps")}
     run[ORIGIN] = in_group.get(ORIGIN, "")
     run[AUTO] = in_group.get(AUTO)
+    run[EDITS] = in_group.get(EDITS)
     run[PROPERTIES] = in_group.get(PROPERTIES)
     run[LANES] = in_group.get(LANES)
     shard = in_group.get("shard {shard} of {shards}".format_map(position), {})

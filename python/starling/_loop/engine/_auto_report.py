@@ -4,21 +4,22 @@ import json
 
 from starling import _engine
 from starling._loop.plan import _auto_request
+from starling._loop.plan._loop_plan import Plan
 
 _ABOUT_EQUAL = 0.05  # in goodput
 _LONG_INTERVAL = 16  # From here on, short runs keep clearly less of all-reduce's gain in loss.
 
 
-def describe(
-    choice: _engine.IntervalChoice, members: list[int], asked: _auto_request.MethodRequest
-) -> list[str]:
+def describe(choice: _engine.IntervalChoice, members: list[int], plan: Plan) -> list[str]:
     """Returns the sentences of the message."""
+    asked = plan.asked
     overrides = {**(asked.overrides or {}), _auto_request.INTERVAL: choice.interval}
-    if choice.delay < choice.interval:
+    default_turns = min(plan.facts.fragments, choice.interval)
+    if choice.delay * default_turns != choice.interval:
         overrides["algorithm.config.delay"] = choice.delay
     entries = ", ".join(f"{json.dumps(path)}: {value!r}" for path, value in overrides.items())
     sentences = [
-        f'auto has chosen method="{_auto_request.RECIPE}", set={{{entries}}} for {len(members)} '
+        f'auto has chosen method="{asked.method}", set={{{entries}}} for {len(members)} '
         f"workers, with an expected goodput of {choice.goodput:.2f}."
     ]
     for member, count in zip(members, choice.trained_steps, strict=True):

@@ -15,7 +15,9 @@ class Choice:
 
     at_step: int
     every_steps: int
-    delay: int  # the steps after a mixing at which its mean is applied, at most `every_steps`
+    # The steps after a mixing at which its mean is applied, at most `every_steps`. Fragments take
+    # as many turns as that allows (optim/timetable.h).
+    delay: int
     trained_steps: tuple[int, ...] = ()  # by worker, of each IDLE_PERIOD; the others train in all
 
     def trained_per_period(self, worker: int) -> int:

@@ -43,6 +43,7 @@ class StepTimer:
         self._passes_ms: list[float] = []
         self._updates_ms: list[float] = []
         self._probes: list[_Probe] = []
+        self._turns = 1
 
     def _now_ms(self) -> float:
         # Only the script's stream, because an exchange may be in flight on another.
@@ -86,9 +87,13 @@ class StepTimer:
             _Probe(begin - all_arrived, posted - begin + decoding_ms, exchange_ms, sent_mb)
         )
 
-    def gather(self, may_idle: bool, total_steps: float) -> dict[int, WorkerTimes]:
-        """Returns the times of each member that has not been lost. All members call it."""
+    def gather(self, may_idle: bool, total_steps: float, turns: int) -> dict[int, WorkerTimes]:
+        """Returns the times of each member that has not been lost. All members call it.
+
+        Each probe has exchanged the fragments of one of `turns` turns.
+        """
         session = self._session
+        self._turns = turns
         own = self._of_worker(self._of_process(may_idle, total_steps))
         table = torch.zeros(session.facts.workers, 1 + len(own), dtype=torch.float64, device="cpu")
         table[session.plan.worker] = table.new_tensor([1, *own])
@@ -101,13 +106,14 @@ class StepTimer:
         best = _Probe(*map(min, zip(*self._probes, strict=True)))
         update_ms = statistics.median_low(self._updates_ms or [0])
         step_ms = statistics.median_low(self._passes_ms) + update_ms if self._passes_ms else 0
+        transfer_ms = max(0, best.exchange_ms - best.latency_ms)
         return WorkerTimes(
             step_ms=step_ms,
             shortest_step_ms=min(self._passes_ms, default=0) + update_ms,
-            compression_ms=max(0, best.work_ms - update_ms),
+            compression_ms=self._turns * max(0, best.work_ms - update_ms),
             latency_ms=best.latency_ms,
-            exchange_ms=best.exchange_ms,
-            exchange_mb=best.exchange_mb,
+            exchange_ms=best.exchange_ms + (self._turns - 1) * transfer_ms,
+            exchange_mb=self._turns * best.exchange_mb,
             may_idle=float(may_idle),
             total_steps=total_steps,
         )

@@ -16,6 +16,7 @@ from starling._loop.engine import _auto_report
 from starling._loop.engine._auto_schedule import AutoSchedule, Choice, read_choices
 from starling._loop.engine._auto_timing import StepTimer, WorkerTimes
 from starling._loop.engine._session import Session
+from starling._loop.plan import _auto_request
 
 _MEASURED_STEPS = 8
 _LONGEST_INTERVAL = 500
@@ -56,6 +57,13 @@ class AutoTuner:
             earlier = self.trained_before(schedule.interval_begin)
             self._trained_steps = self.trained_before(step) - earlier
 
+    def history(self) -> list[dict[str, object]]:
+        choices = self.schedule.history()
+        recipe = self._session.plan.asked.method
+        if recipe == _auto_request.EARLIER_RECIPE:
+            return choices
+        return [{**choice, _auto_request.RECIPE_KEY: recipe} for choice in choices]
+
     def trained_before(self, step: int) -> int:
         return self.schedule.trained_before(self._worker, step)
 
@@ -74,7 +82,9 @@ class AutoTuner:
         self._trained_steps += trains
         choice = self.schedule.at(step)
         applies_mean = step + 1 == self.schedule.interval_begin + choice.delay
-        self._session.engine.set_interval(choice.every_steps, applies_mean, self._trained_steps)
+        self._session.engine.set_interval(
+            choice.every_steps, choice.delay, applies_mean, self._trained_steps
+        )
         return self._trained_steps
 
     @contextlib.contextmanager
@@ -137,7 +147,9 @@ class AutoTuner:
 
     def _choose(self, step: int) -> None:
         total = self._total if math.isfinite(self._total) else 0
-        times = self._timer.gather(self._may_idle, total)
+        probed = self.schedule.at(step - 1)
+        turns = min(self._session.facts.fragments, probed.every_steps // probed.delay)
+        times = self._timer.gather(self._may_idle, total, turns)
         # A member that has only idled or has just resumed has timed nothing, so the next mixing
         # tries again.
         if len(times) < 2 or not all(one.step_ms > 0 for one in times.values()):
@@ -175,6 +187,7 @@ class AutoTuner:
             ms_per_mb=(worst.exchange_ms - latency_ms) / max(worst.exchange_mb, 1e-6),
             exchange_mb=worst.exchange_mb,
             model_mb=sum(tensor.numel() * tensor.element_size() for tensor in tensors) / 1e6,
+            fragments=session.facts.fragments,
             delay=session.facts.delay,
             shortest=shortest,
             longest=longest,
@@ -186,5 +199,5 @@ class AutoTuner:
         if choice == self._reported or self._recorded is not None or not session.mesh.is_first:
             return
         self._reported = choice
-        sentences = _auto_report.describe(result, members, session.plan.asked)
+        sentences = _auto_report.describe(result, members, session.plan)
         print(f"starling: {' '.join(sentences)}\n", end="", file=sys.stderr, flush=True)

@@ -70,8 +70,12 @@ class ElasticMembership(Membership, Communicator):
         self._total = 0
         self._origin = ""
         self._properties: list[Property] = []
-        self._agreement = plan.agreement(among_sites=True)
-        self._details = plan.details()
+        self._describe_plan()
+
+    def _describe_plan(self) -> None:
+        self._method = self._plan.facts.method
+        self._agreement = self._plan.agreement(among_sites=True)
+        self._details = self._plan.details()
 
     def connect(self, plan: Plan) -> Communicator:
         return self
@@ -89,6 +93,8 @@ class ElasticMembership(Membership, Communicator):
     def open(self, exchange_layout: ExchangeLayout, lanes: Lanes | None) -> None:
         mesh = self._mesh
         plan = self._plan
+        if plan.facts.method != self._method:  # A checkpoint has changed the recipe of "auto".
+            self._describe_plan()
         device = self._plan.parameters.device
         process_lane = LanePlan(
             mesh.rank_in_worker, mesh.rank_in_worker, plan.engine_plan, plan.facts, []

@@ -20,7 +20,7 @@ from starling._loop.lanes._exchange_layout import WHOLE, ExchangeLayout
 from starling._loop.lanes._interfaces import StepEngine
 from starling._loop.lanes._lane_engine import LaneEngine
 from starling._loop.lanes._lanes import Lanes
-from starling._loop.model import _hooks
+from starling._loop.model import _hooks, _row_squares
 from starling._loop.model._buffers import BufferSync
 from starling._loop.model._parameters import Groups, local
 from starling._loop.plan._loop_plan import Plan
@@ -69,6 +69,7 @@ class Session:
         self._hooks: list[RemovableHandle] = []
         self._lanes: Lanes | None = None
         self._gloo_failure: str | None = None  # None until gloo is probed
+        self.has_changed_recipe = False  # The lanes and the connections are still the other one's.
 
         def plan() -> Agreement:
             self.model, self.optimizer = prepare()
@@ -85,6 +86,12 @@ class Session:
         self.facts = plan.facts
         self.exchange_layout = ExchangeLayout(self.mesh, self.options, plan, lanes)
         self.next_lanes = self.exchange_layout.count  # applied in the first step after a resume
+
+    def adopt_saved_method(self, saved: str) -> None:
+        """As that of Plan. The engine must be restarted next, and the first step does the rest."""
+        if self.plan.adopt_saved_method(saved):
+            self._use_plan(self.plan, self.exchange_layout.count)
+            self.has_changed_recipe = True
 
     def resume_in(self, lanes: int) -> None:
         self.next_lanes = lanes
@@ -185,7 +192,9 @@ class Session:
             self.exchange_layout.replicas,
         )
         self._local_engine = engine
-        self._engine = LaneEngine(engine, self._lanes, plan) if self._lanes else engine
+        self._engine = engine
+        if self._lanes:
+            self._engine = LaneEngine(engine, self._lanes, plan, self.optimizer)
         self._rejections = 0
         stay_local = self.options.legacy or not self.options.broadcast_buffers
         self._buffer_weights = [] if stay_local else engine.buffer_weights()
@@ -196,6 +205,7 @@ class Session:
         self.membership.close_for_new_lanes()
         self._close_lanes(wait=True)
         self._use_plan(self.plan, lanes)
+        self.has_changed_recipe = False
         self._open()
         self.restart()
 
@@ -256,6 +266,21 @@ class Session:
 
     def restore_bytes_sent(self, total: int) -> None:
         self._earlier_bytes = total - self.engine.bytes_sent()
+
+    def stream_controls(self) -> list[_engine.StreamControl]:
+        """Returns those of the engines that exchange, if the algorithm has one."""
+        lanes = self._lanes
+        engines = [lane.engine for lane in lanes.local] if lanes else [self.local_engine]
+        return [control for engine in engines if (control := engine.stream_control())]
+
+    def measure_rows(self) -> None:
+        """Gives the step that is ending a torch optimizer's row squares. Lanes fetch their own."""
+        if self._lanes or self.optimizer is None or not self.engine.mixes():
+            return
+        for control in self.stream_controls():
+            if elements := range(*control.rows_to_measure(self.local_engine.steps())):
+                squares = _row_squares.RowSquares(self.optimizer, self.parameters)
+                _row_squares.give_to(control, squares.of_elements(elements, self.facts.offsets))
 
     def was_rejected(self) -> bool:
         """Returns whether an outer step has left this worker out since the last call."""
@@ -328,8 +353,10 @@ class Session:
         names = {*self.parameters.names, *also}
 
         def plan() -> Agreement:
+            groups = self.groups()
+            asked = self.plan.asked
             plans.append(
-                Plan(self.mesh, self.options, self.model, self.optimizer, self.groups(), names)
+                Plan(self.mesh, self.options, self.model, self.optimizer, groups, names, asked)
             )
             return plans[0].agreement()
 

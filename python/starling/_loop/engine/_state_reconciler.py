@@ -108,6 +108,7 @@ class StateReconciler:
         return [checksum(parameter) for parameter in self._session.parameters.params]
 
     def before_load(self, *_: object) -> None:
+        self._stepper.edit_watch.excuse()
         if self.checksums is None and self._stepper.phase is not Phase.AVERAGED:
             self.checksums = self._checksums()
 
@@ -178,7 +179,7 @@ class StateReconciler:
         lanes = session.next_lanes
         if session.facts.is_elastic and len(session.mesh.peer_groups) > 1:
             lanes = session.mesh.gather(lambda: session.next_lanes)[0]
-        if lanes != session.exchange_layout.count:
+        if lanes != session.exchange_layout.count or session.has_changed_recipe:
             stepper.change_lanes(lanes, keeps_pending_step=lanes == session.next_lanes)
         rows = stepper.checked_barrier(
             Call.FIRST_STEP,
@@ -314,7 +315,9 @@ class StateReconciler:
         """Returns the state vectors to keep. If any is lost, workers restart from their mean."""
         session = self._session
         vectors = _engine_state.BY_TENSOR
-        lost = _engine_state.tensors_except(entries, (*vectors, *_engine_state.OVERLAP_COUNTERS))
+        # The row weights follow anew from the next exchange.
+        harmless = *vectors, *_engine_state.OVERLAP_COUNTERS, _engine_state.ROW_WEIGHTS
+        lost = _engine_state.tensors_except(entries, harmless)
         if not lost:
             return [name for name in vectors if name in entries]
         session.model_sync().mean([session.parameters.x])

@@ -16,6 +16,7 @@ from starling._loop.engine._auto_tuner import AutoTuner
 from starling._loop.engine._session import Session
 from starling._loop.engine._tokens import TokenCounter
 from starling._loop.model._checks import DIVERGENCE_REMEDY, DivergenceCheck, SameDataCheck
+from starling._loop.model._edit_watch import EditWatch
 from starling._loop.plan import _engine_state, _loop_plan
 
 
@@ -78,6 +79,7 @@ class Stepper:
         self._weighted_steps = 1  # Without idle steps, all workers make equally many.
         self._divergence_check = DivergenceCheck()
         self._same_data_check = SameDataCheck()
+        self.edit_watch = EditWatch()
         self.next_bucket = 0
         self.may_step = not facts.needs_steps
         self.is_average = False  # All workers hold their average, and have made no step since.
@@ -123,6 +125,11 @@ class Stepper:
         if self.tuner is not None:
             self._weighted_steps = self.tuner.begin_step(self.steps, trains=not self.is_idle)
         self._set_tokens()
+        if session.facts.may_scale_progress:
+            self.edit_watch.before_step(session.parameters)
+            if self.edit_watch.has_found:
+                for control in session.stream_controls():
+                    control.set_weights_are_edited()
         session.comm.progress.set_in_step(True)
         with session.abort_on_error(), _timeline.span("begin step"):
             session.engine.begin_step()
@@ -161,6 +168,7 @@ class Stepper:
         while self.next_bucket < len(self.session.facts.bucket_ends):
             self.mark_bucket_ready()
         with _timeline.span("end step"):
+            self.session.measure_rows()
             self.session.engine.end_step()
 
     def _after_outer_step(self) -> None:
@@ -175,6 +183,9 @@ class Stepper:
             self._after_rejection()
         elif not self.tokens.are_weights:  # A weighted step rejects what is not finite.
             self._divergence_check.after_outer_step(session.comm, session.parameters)
+        for control in session.stream_controls():
+            if warning := control.take_warning():
+                _warnings.warn(warning)
         if engine.do_anchors_differ():
             _warnings.warn(
                 "the sites' models differ after an outer step, which should give all the same "
@@ -200,6 +211,8 @@ class Stepper:
         self.may_step = not self.session.facts.needs_steps
         self._is_counted = False
         self.session.parameters.end_step()
+        if self.session.facts.may_scale_progress:
+            self.edit_watch.after_step(self.session.parameters)
 
     def after_step_without_engine(self) -> None:
         """Ends a step of plain all-reduce whose update the script skipped or made by itself."""
@@ -216,9 +229,12 @@ class Stepper:
         self._is_counted = False
         self.is_average = False
         self.tokens.restart(tokens)
+        self.edit_watch.excuse()
 
     def set_average(self, is_average: bool) -> None:
         self.is_average = is_average
+        if is_average:
+            self.edit_watch.excuse()
 
     def quiesce(self) -> None:
         """Waits for the exchanges in flight."""
@@ -327,6 +343,7 @@ class Stepper:
         """Drops a step that has begun, and replaces the engine by one that has made none."""
         self.quiesce()
         self.enter(Phase.IDLE)
+        self.edit_watch.excuse()
         self.session.comm.progress.set_in_step(False)
         if plan is None:
             self.session.restart()

@@ -138,7 +138,7 @@ class ExchangeLayout:
                 params.append(parameter)
         if not tensors:
             raise ConfigError(f"no trained tensor has rows enough for {self.count} lanes")
-        plan = self._plan.of_lane(tensors, is_shard=self.count > 1)
+        plan = self._plan.of_lane(tensors, params, is_shard=self.count > 1)
         owner = number * self.shard_layout.processes // self.count
         return LanePlan(number, owner, plan, Facts.of(plan), params)
 

@@ -2,8 +2,12 @@
 
 from typing import NamedTuple
 
+import torch
+
 from starling import _engine
-from starling._loop.lanes._lanes import Lanes, LocalLane
+from starling._loop.lanes._lanes import Lanes, LocalLane, MeasureRows
+from starling._loop.model import _row_squares
+from starling._loop.model._parameters import local
 from starling._loop.plan import _engine_state
 from starling._loop.plan._loop_plan import Plan
 
@@ -16,13 +20,36 @@ class _OuterStepResult(NamedTuple):
     do_anchors_differ: bool
     was_rejected: bool
     changed: range  # the elements of its x
+    lr_scale: float = 1  # for the local steps that follow
+
+
+class _Needs(NamedTuple):
+    """The elements of a lane for which its step needs the weights, and the row squares."""
+
+    weights: range
+    row_squares: range
+
+
+def _needs_of(lane: LocalLane, step: int, mixing_step: int) -> _Needs:
+    control = lane.engine.stream_control()
+    if control is None:
+        return _Needs(range(*lane.engine.fragment_in(mixing_step)), range(0))
+    row_squares = range(*control.rows_to_measure(step)) if step == mixing_step else range(0)
+    return _Needs(range(*lane.engine.fragment_in(step)), row_squares)
 
 
 class LaneEngine:
     """A StepEngine that runs local steps on the local engine, and outer steps on one per lane."""
 
-    def __init__(self, local_engine: _engine.LoopWorker, lanes: Lanes, plan: Plan) -> None:
+    def __init__(
+        self,
+        local_engine: _engine.LoopWorker,
+        lanes: Lanes,
+        plan: Plan,
+        optimizer: torch.optim.Optimizer | None,
+    ) -> None:
         self._local_engine = local_engine
+        self._optimizer = optimizer
         self._lanes = lanes
         lanes.start(local_engine)
         self._plan = plan
@@ -37,11 +64,13 @@ class LaneEngine:
     def set_tokens(self, tokens: float) -> None:
         self._tokens = tokens
 
-    def set_interval(self, interval: int, applies_mean: bool, trained_steps: int) -> None:
+    def set_interval(
+        self, interval: int, delay: int, applies_mean: bool, trained_steps: int
+    ) -> None:
         self._applies_mean = applies_mean
-        self._local_engine.set_interval(interval, applies_mean, trained_steps)
+        self._local_engine.set_interval(interval, delay, applies_mean, trained_steps)
         for lane in self._lanes.local:
-            lane.engine.set_interval(interval, applies_mean, trained_steps)
+            lane.engine.set_interval(interval, delay, applies_mean, trained_steps)
 
     def begin_step(self) -> None:
         self._mixes = self._local_engine.mixes_in(self._local_engine.steps())
@@ -68,10 +97,15 @@ class LaneEngine:
         facts = self._plan.facts
         self._plan.parameters.write()
         lanes.begin_outer_step(self._tokens or 0)
-        mixing_step = step if self._mixes else step - facts.delay
-        fragments = {lane: range(*lane.engine.fragment_in(mixing_step)) for lane in lanes.local}
-        lanes.push_weights(lanes.gather([*fragments.values()]))
-        self._results = lanes.run(lambda lane: self._step(lane, step, fragments[lane]))
+        mixing_step = step if self._mixes else step - max(facts.delay, 1)
+        own_needs = {lane: _needs_of(lane, step, mixing_step) for lane in lanes.local}
+        needs = lanes.gather([*own_needs.values()])
+        lanes.push_weights([need.weights for need in needs])
+        if any(need.row_squares for need in needs):
+            lanes.push_row_squares(self._row_measure(), [need.row_squares for need in needs])
+        self._results = lanes.run(lambda lane: self._step(lane, step, own_needs[lane].weights))
+        if control := self._local_engine.stream_control():
+            control.set_lr_scale(self._results[0].lr_scale)
         was_rejected = any(result.was_rejected for result in self._results)
         if was_rejected:
             self._rejections += 1
@@ -83,12 +117,23 @@ class LaneEngine:
         else:
             lanes.pull_state()
 
+    def _row_measure(self) -> MeasureRows:
+        parameters = self._plan.parameters
+        if self._optimizer is not None:
+            return _row_squares.RowSquares(self._optimizer, parameters).of_rows
+        squares = torch.tensor(self._local_engine.row_squares(), device=parameters.device)
+        counts = [_row_squares.count_rows(local(parameter)) for parameter in parameters.params]
+        parts = zip(parameters.params, squares.split(counts), strict=True)
+        by_parameter: dict[torch.Tensor, torch.Tensor] = dict(parts)
+        return lambda parameter, rows: by_parameter[parameter][rows.start : rows.stop]
+
     def _step(self, lane: LocalLane, step: int, fragment: range) -> _OuterStepResult:
         engine = lane.engine
         earlier_rejections = lane.engine.rejections()
         engine.skip_steps(step - engine.steps())
         if self._tokens is not None:
             engine.set_tokens(self._tokens)
+        engine.set_lrs([self._local_engine.lr()])
         engine.begin_step()
         for bucket in range(len(lane.plan.facts.bucket_ends)):
             engine.bucket_ready(bucket)
@@ -96,8 +141,14 @@ class LaneEngine:
         was_rejected = engine.rejections() > earlier_rejections
         changed = lane.elements if was_rejected else fragment
         lane.mark_changed(changed)
+        control = engine.stream_control()
         return _OuterStepResult(
-            engine.shares(), engine.norms(), engine.do_anchors_differ(), was_rejected, changed
+            engine.shares(),
+            engine.norms(),
+            engine.do_anchors_differ(),
+            was_rejected,
+            changed,
+            control.lr_scale() if control else 1,
         )
 
     def quiesce(self) -> None:

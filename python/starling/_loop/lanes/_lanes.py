@@ -6,9 +6,8 @@ process's part of the model, so checkpoints do not depend on the lanes.
 """
 
 import functools
-import math
 import weakref
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple, TypeVar, cast
 
 import torch
@@ -24,6 +23,7 @@ from starling._loop.lanes._exchange_layout import ExchangeLayout, LanePlan
 from starling._loop.lanes._executor import LaneExecutor
 from starling._loop.lanes._outer_state import OuterState
 from starling._loop.lanes._pending_outer_step import PendingOuterStep
+from starling._loop.model import _row_squares
 from starling._loop.model._parameters import is_channels_last, local
 from starling._loop.model._shard_layout import Rows, broadcast_rows, rows_of
 from starling._loop.plan import _engine_state
@@ -32,6 +32,8 @@ from starling._loop.plan._loop_plan import Plan
 _Tensors = Mapping[torch.Tensor, torch.Tensor]  # by parameter
 _Fragments = Sequence[range] | None  # elements of each lane of the worker; None for all
 _T = TypeVar("_T")
+# Returns the row squares of some rows of this process's shard of a parameter.
+MeasureRows = Callable[[torch.Tensor, range], torch.Tensor]
 
 
 class _TensorViews(NamedTuple):
@@ -129,6 +131,11 @@ class LocalLane:
                 parts[parameter] = flat.view(shape)
         return parts
 
+    def split_by_row(self, vector: torch.Tensor) -> _Tensors:
+        """Splits a vector with one number for each of this lane's rows, by parameter."""
+        counts = [len(self.rows(parameter)) for parameter in self.plan.params]
+        return dict(zip(self.plan.params, vector.split(counts), strict=True))
+
     def close(self) -> None:
         for name in "engine", "peers", "_sum":
             vars(self).pop(name, None)
@@ -209,10 +216,7 @@ class Lanes:
         if fragments is None or not rows:
             return rows
         offset = self._offsets[lane][parameter]
-        width = math.prod(parameter.shape[1:])
-        first = max(fragments[lane].start - offset, 0) // width
-        stop = max(fragments[lane].stop - offset, 0) // width  # No fragment ends within a row.
-        return rows[first:stop]
+        return _row_squares.rows_within(fragments[lane], offset, parameter, rows)
 
     def _local_rows(
         self, views: _TensorViews, parameter: torch.Tensor, fragments: _Fragments
@@ -274,6 +278,38 @@ class Lanes:
         self._pull(self._model_views(frozen), fragments)
         self._parameters.read()
 
+    def _like_rows(self, params: Iterable[torch.Tensor]) -> _Tensors:
+        counts = {parameter: _row_squares.count_rows(parameter) for parameter in params}
+        return {p: torch.empty(n, dtype=torch.float32, device="meta") for p, n in counts.items()}
+
+    def push_row_squares(self, measure: MeasureRows, fragments: Sequence[range]) -> None:
+        """Gives each local lane's engine the row squares of its fragment."""
+        shard_layout = self._shard_layout
+        empty = functools.partial(torch.empty, dtype=torch.float32, device=self._parameters.device)
+        # Replicas do not communicate here, so each measures only the rows of its own lanes.
+        served = self._lane_plans if shard_layout.shards > 1 else [one.plan for one in self.local]
+        held = {}
+        parts: list[dict[torch.Tensor, torch.Tensor]] = [{} for _ in self.local]
+        for parameter in self._parameters.of_worker:
+            needed = _hull(*(self._rows(parameter, lane.number, fragments) for lane in served))
+            if not needed:
+                continue
+            shard = shard_layout.rows(parameter, shard_layout.rank)
+            held[parameter] = empty(len(shard))
+            if rows := Rows(shard, None).within(needed).numbers:
+                in_shard = range(rows.start - shard.start, rows.stop - shard.start)
+                held[parameter][in_shard.start : in_shard.stop] = measure(parameter, in_shard)
+            for lane, part in zip(self.local, parts, strict=True):
+                part[parameter] = empty(len(lane.rows(parameter)))
+        views = _TensorViews(self._like_rows(held), held, [*parts])
+        self._push(views, fragments)
+        by_parameter = [self._local_rows(views, parameter, fragments) for parameter in held]
+        for lane in self.local:
+            control = lane.engine.stream_control()
+            assert control is not None
+            found = (by_lane[lane.plan.number].values for by_lane in by_parameter)
+            _row_squares.give_to(control, [values for values in found if values is not None])
+
     def push_frozen(self) -> None:
         """Gives the lanes their rows of the frozen parameters.
 
@@ -310,11 +346,22 @@ class Lanes:
             parts=[lane.views_of(vector) for lane, vector in zip(self.local, lanes, strict=True)],
         )
 
+    def _row_views(self, held: torch.Tensor, lanes: list[torch.Tensor]) -> _TensorViews:
+        params = self._parameters.params
+        counts = [_row_squares.count_rows(local(parameter)) for parameter in params]
+        return _TensorViews(
+            like=self._like_rows(self._parameters.of_worker),
+            held=dict(zip(params, held.split(counts), strict=True)),
+            parts=[lane.split_by_row(one) for lane, one in zip(self.local, lanes, strict=True)],
+        )
+
     def push_state(self) -> None:
         """Copies the OuterState into the lanes."""
         self._mark_all_changed()
-        for held, *parts in self._state_tensors().values():
-            if held.is_floating_point():
+        for name, (held, *parts) in self._state_tensors().items():
+            if name == _engine_state.ROW_WEIGHTS:
+                self._push(self._row_views(held, parts))
+            elif held.is_floating_point():
                 self._push(self._vector_views(held, parts))
             else:
                 for counter in parts:
@@ -331,6 +378,9 @@ class Lanes:
                 if parts:
                     held.copy_(parts[-1])
                 host_group.broadcast(held, 0)
+                continue
+            if name == _engine_state.ROW_WEIGHTS:  # It is small, so each process has its own copy.
+                self._pull(self._row_views(held, parts), fragments, via)
                 continue
             views = self._vector_views(state.begin_update(name, host_group), parts)
             if state.has_one_copy(name):

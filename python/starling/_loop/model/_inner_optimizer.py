@@ -1,5 +1,6 @@
 """Runs a script's torch optimizer when the engine asks for an update."""
 
+import contextlib
 from collections.abc import Collection, Iterator
 
 import torch
@@ -9,7 +10,7 @@ from starling._comm import _timeline
 from starling._errors import ConfigError
 from starling._gpu import _device
 from starling._loop.model import _optimizer_patch
-from starling._loop.model._parameters import Parameters, local
+from starling._loop.model._parameters import Groups, Parameters, local
 from starling._torch_internals import collectives, has_step_hooks
 
 
@@ -27,6 +28,21 @@ def check_dense(optimizer: torch.optim.Optimizer) -> None:
             "SparseAdam is not supported, because Starling makes sparse gradients dense; use Adam, "
             "and an embedding with sparse=False"
         )
+
+
+@contextlib.contextmanager
+def _scaled_rates(groups: Groups, scale: float) -> Iterator[None]:
+    """Multiplies the groups' learning rates inside, and leaves them as the script has set them."""
+    with_rates = [] if scale == 1 else [group for group in groups if group.get("lr") is not None]
+    rates = [(group["lr"], group["lr"] * scale) for group in with_rates]
+    for group, (_, scaled) in zip(with_rates, rates, strict=True):
+        group["lr"] = scaled
+    try:
+        yield
+    finally:
+        for group, (original, scaled) in zip(with_rates, rates, strict=True):
+            # An optimizer may have a schedule of its own.
+            group["lr"] = original if group["lr"] is scaled else group["lr"] / scale
 
 
 class InnerOptimizer:
@@ -110,11 +126,12 @@ class InnerOptimizer:
                 "train float32 weights under torch.autocast, or use an optimizer without one",
             )
 
-    def __call__(self, offset: int, x: _device.Buffer, g: _device.Buffer) -> None:
+    def __call__(self, offset: int, x: _device.Buffer, g: _device.Buffer, lr_scale: float) -> None:
         parameters = self._parameters
         groups = self._optimizer.param_groups
         with (
             _timeline.span(_timeline.OPTIMIZER),
+            _scaled_rates(groups, lr_scale),
             parameters.exposing(offset, x, g, self._unused) as indices,
         ):
             if len(indices) == len(parameters.params):

@@ -172,7 +172,7 @@ class Parameters:
         self._frozen = [p for p in candidates if not (p.requires_grad or names[p] in also)]
         # The name and group of each parameter that the worker trains, even if this process's shard
         # of it is empty.
-        self.of_worker = {
+        self.of_worker: dict[torch.Tensor, tuple[str, int]] = {
             p: (name, group_of[p])
             for p, name in reversed(names.items())
             if p in group_of and p.numel() and (p.requires_grad or name in also)

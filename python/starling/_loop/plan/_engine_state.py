@@ -16,13 +16,17 @@ Visitor = Callable[[str, _Visited], torch.Tensor | bytes | None]
 
 ANCHOR = "algorithm/anchor"
 INTERVAL_START = "algorithm/interval_start"  # a worker's own weights after its last mixing
-OVERLAP_COUNTERS = {"algorithm/effective_workers", "algorithm/last_mixing_step"}
+ROW_WEIGHTS = "algorithm/row_weights"  # a worker's own, with one number for each row of a tensor
+_SHARED_OVERLAP_COUNTERS = {
+    f"algorithm/{name}" for name in ("effective_workers", "last_mixing_step", "last_turn", "scales")
+}
+OVERLAP_COUNTERS = _SHARED_OVERLAP_COUNTERS | {"algorithm/fragment_tokens"}
 # Vectors that are laid out as the parameters are, and can be split by parameter.
 BY_TENSOR = (ANCHOR, INTERVAL_START, "algorithm/outer_momentum", "algorithm/left_out")
 _OUTER_STEP_ENTRIES = {
     f"algorithm/{name}"
     for name in "anchor due_step outer_momentum slow_momentum under_way under_way_round".split()
-} | OVERLAP_COUNTERS
+} | _SHARED_OVERLAP_COUNTERS
 COUNTERS = {"steps", "lr_max"}
 _ATTRIBUTES = "algorithm/python_attributes"  # absent if the algorithm has none to save
 

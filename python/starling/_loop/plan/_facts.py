@@ -44,6 +44,8 @@ class Facts:
     keeps_local_steps: bool  # The algorithm is overlapped_diloco.
     tunes_interval: bool  # With method="auto", `every_steps` is only the first interval.
     delay: int  # steps from a mixing to its outer step
+    fragments: int  # that take turns; each turn then counts as a mixing (optim/timetable.h)
+    may_scale_progress: bool  # It must then be told of a script that edits the weights.
 
     @classmethod
     def of(cls, plan: _engine.LoopPlan) -> "Facts":

@@ -3,7 +3,7 @@
 import dataclasses
 import hashlib
 import os
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 import torch
@@ -49,6 +49,10 @@ def learning_rate(group: dict[str, Any]) -> float:
     return 1.0 if group.get("lr") is None else float(group["lr"])
 
 
+def _half_types(params: Sequence[torch.Tensor]) -> list[str]:
+    return [_HALF_PRECISIONS.get(parameter.dtype, "") for parameter in params]
+
+
 def _text_without_optimizer(method: _config.Config) -> str | None:
     """Returns a dict's text for a plan that makes no update, and would refuse an optimizer."""
     if not isinstance(method, Mapping):
@@ -74,7 +78,8 @@ def _worker_and_site_count(mesh: WorkerMesh, options: Options) -> tuple[int, int
 class Plan:
     """The validated setup of a method in one process: parameters, inner optimizer, engine plan.
 
-    Constructing it checks everything and changes nothing. `also` names frozen parameters to mix.
+    Constructing it checks everything and changes nothing. `also` names frozen parameters to mix,
+    and `asked` is an earlier plan's method, which a checkpoint may have changed.
     """
 
     def __init__(
@@ -85,6 +90,7 @@ class Plan:
         optimizer: torch.optim.Optimizer | None,
         groups: _parameters.Groups,
         also: Collection[str] = (),
+        asked: _auto_request.MethodRequest | None = None,
     ) -> None:
         self._options = options
         self.worker, sites = _worker_and_site_count(mesh, options)
@@ -114,7 +120,7 @@ class Plan:
         # A GPU gains nothing from small pieces, unless they overlap with the backward pass.
         self.is_whole = not (mesh.has_cpus or options.in_backward)
         saves_memory = self.is_whole and not (options.deterministic or options.legacy)
-        self.asked = _auto_request.resolve(options)
+        self.asked = asked or _auto_request.resolve(options)
         source = _config.source(self.asked.method)
         self._request: _engine.PlanRequest = dict(
             text=source.text,
@@ -139,6 +145,9 @@ class Plan:
             narrow_vectors=False,
             rehearse=mesh.is_first,
             inner_is_sgd=any("SGD" in kind.__name__ for kind in type(optimizer).__mro__),
+            # Few 16-bit weights move in a step, and a message needs many exchanges to carry that.
+            keeps_all_errors=parameters.has_half and self.asked.leaves_memory_to_recipe,
+            half_types=_half_types(parameters.params),
             tensors=parameters.for_engine(),
             groups=[
                 (learning_rate(group) if has_inner or "lr" in group else None, decay)
@@ -171,6 +180,28 @@ class Plan:
     def _plan_in_engine(self) -> None:
         self.engine_plan = _engine.LoopPlan(**self._request)
         self.facts = Facts.of(self.engine_plan)
+
+    def adopt_saved_method(self, saved: str) -> bool:
+        """Raises unless state of the method `saved` fits, and returns whether the plan has changed.
+
+        Under method="auto", a run keeps the recipe with which it began.
+        """
+        try:
+            self.engine_plan.check_same_method(saved)
+        except ConfigError as error:
+            if not self.asked.follows_checkpoint:
+                raise
+            asked = self.asked.with_other_recipe()
+            request: _engine.PlanRequest = {**self._request, "file_or_recipe": str(asked.method)}
+            try:
+                _engine.LoopPlan(**request).check_same_method(saved)
+            except ConfigError:
+                raise error from None
+            self.asked = asked
+            self._request = request
+            self._plan_in_engine()
+            return True
+        return False
 
     def _choose_in_place_class(self) -> type[InPlaceParameters] | None:
         """Returns a class that avoids copying the parameters, if any. It may replan for that."""
@@ -265,14 +296,18 @@ class Plan:
         return Facts.of(_engine.LoopPlan(**request))
 
     def of_lane(
-        self, tensors: list[tuple[str, tuple[int, ...], int]], is_shard: bool
+        self,
+        tensors: list[tuple[str, tuple[int, ...], int]],
+        params: Sequence[torch.Tensor],
+        is_shard: bool,
     ) -> _engine.LoopPlan:
-        """Returns the outer step's plan, with the buckets of a process that holds `tensors`."""
+        """Returns the outer step's plan for `tensors`, which are a lane's rows of `params`."""
         one_update = self.inner is not None and (is_shard or not self.inner.takes_parts)
         request: _engine.PlanRequest = {
             **self._request,
             "text": _text_without_optimizer(self.asked.method),
             "tensors": tensors,
+            "half_types": _half_types(params),
             "groups": [(1.0, None)],
             "has_inner": True,
             "inner_is_sgd": self.facts.inner_is_sgd,
@@ -306,8 +341,16 @@ class Plan:
             [line(name, tensor) for name, tensor in named if id(tensor) not in excluded_ids],
         )
 
+    @property
+    def _depends_on_sgd(self) -> bool:
+        """Whether workers with SGD would send other messages, or take other outer steps."""
+        switches = {"algorithm.config.row_weights: true", "algorithm.config.scale_inner_lr: true"}
+        return not switches.isdisjoint(self.facts.fields)
+
     def _digest_of_method(self) -> str:
-        method = self.facts.method, self.facts.clip_norm
+        method: tuple[object, ...] = self.facts.method, self.facts.clip_norm
+        if self._depends_on_sgd:
+            method += (self.facts.inner_is_sgd,)
         if self.facts.tunes_interval:
             return digest((method, "auto", self.asked.sets_interval))
         return digest(method)
@@ -343,4 +386,5 @@ class Plan:
         """Returns the fields and tensors behind `agreement`, so that a refusal can name one."""
         trained, others = self._whole_tensors()
         clipping = f"train.grad_clip_norm: {self.facts.clip_norm}"
-        return [*self.facts.fields, clipping, *trained, *others]
+        sgd = [f"the optimizer is SGD: {self.facts.inner_is_sgd}"] if self._depends_on_sgd else []
+        return [*self.facts.fields, clipping, *sgd, *trained, *others]

@@ -1,0 +1,74 @@
+#include "optim/algorithms/diloco/overlapped_factors.h"
+
+#include <algorithm>
+#include <cmath>
+
+namespace starling {
+namespace {
+
+using built_in::OverlappedDilocoConfig;
+
+double OwnShare(const OverlappedDilocoConfig& config, const OverlapSetting& setting, double share) {
+  if (config.has_own_share()) return config.own_share();
+  return std::max(share, 1 / setting.workers);  // The mean holds at least that much.
+}
+
+// Whether the weights settle if an edit undoes each outer step. A worker must not overshoot by
+// itself, and c (1 - k) is the product of the recursion's two eigenvalues.
+bool IsStableUnderEdits(const OverlapFactors& factors) {
+  constexpr double kLargestProduct = 0.9;  // Compression takes the rest of the margin.
+  return factors.progress_scale * factors.own_share <= 1 &&
+         factors.progress_scale * (1 - factors.own_share) < kLargestProduct;
+}
+
+OverlapFactors WithScaledProgress(const OverlappedDilocoConfig& config,
+                                  const OverlapSetting& setting) {
+  const auto with_scale = [&](double scale) {
+    OverlapFactors factors;
+    factors.progress_scale = scale;
+    double share = std::clamp(3 / setting.interval, 0.5, 1.0);
+    if (setting.inner_is_sgd) share = std::min(share, 0.75 / scale);
+    factors.own_share = OwnShare(config, setting, share);
+    factors.momentum = config.outer_momentum();
+    return factors;
+  };
+  if (config.has_progress_scale()) return with_scale(config.progress_scale());
+  const double exponent = std::min(setting.inner_is_sgd ? 0.25 : 0.5, 1 / setting.interval);
+  const OverlapFactors factors = with_scale(std::pow(setting.workers, exponent));
+  return setting.weights_are_edited && !IsStableUnderEdits(factors) ? with_scale(1) : factors;
+}
+
+OverlapFactors WithScaledLr(const OverlappedDilocoConfig& config, const OverlapSetting& setting) {
+  const double workers = setting.workers;
+  const double interval = setting.interval;
+  // The gain is the factor 1 / (1 - mu), by which momentum lengthens steps that persist.
+  const double root_of_batches = std::sqrt(workers * interval);
+  const double useful_gain =
+      std::clamp(root_of_batches / (setting.inner_is_sgd ? 2 : 4), 1.0, workers);
+  const double stable_gain = std::max(1.0, interval / (4 * setting.steps_in_flight));
+  const double gain = std::min({useful_gain, stable_gain, 1 / (1 - config.outer_momentum())});
+
+  OverlapFactors factors;
+  factors.progress_scale = config.has_progress_scale() ? config.progress_scale() : 1;
+  factors.momentum = 1 - 1 / gain;
+  if (setting.inner_is_sgd) {
+    const double for_small_batch = std::sqrt(std::min(workers, std::max(interval / 2, 2.0)));
+    const double for_late_mean = std::min(workers, 2 / interval);
+    factors.lr_scale = 1 / std::max({gain, for_small_batch, for_late_mean});
+    factors.own_share = OwnShare(config, setting, std::clamp(1.5 / interval, 0.6, 1.0));
+  } else {
+    const double total_gain = std::pow(workers, std::clamp(1 / interval, 0.4, 0.5));
+    factors.lr_scale = std::min(total_gain / gain, std::max(1.0, total_gain / useful_gain));
+    factors.own_share = OwnShare(config, setting, std::clamp(3 / interval, 0.75, 1.0));
+  }
+  return factors;
+}
+
+}  // namespace
+
+OverlapFactors FactorsFor(const OverlappedDilocoConfig& config, const OverlapSetting& setting) {
+  return config.scale_inner_lr() ? WithScaledLr(config, setting)
+                                 : WithScaledProgress(config, setting);
+}
+
+}  // namespace starling

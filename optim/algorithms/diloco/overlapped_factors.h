@@ -1,0 +1,31 @@
+// The rules from which overlapped_diloco takes its factors. README.md has their reasons.
+#ifndef OPTIM_ALGORITHMS_DILOCO_OVERLAPPED_FACTORS_H_
+#define OPTIM_ALGORITHMS_DILOCO_OVERLAPPED_FACTORS_H_
+
+#include "optim/algorithms/diloco/overlapped.pb.h"
+
+namespace starling {
+
+// What the factors of an exchange depend on.
+struct OverlapSetting {
+  double workers = 1;  // with weights, their sum over the largest
+  double interval = 1;
+  double steps_in_flight = 1;
+  bool inner_is_sgd = false;
+  bool weights_are_edited = false;  // between steps
+};
+
+// The factors of an exchange, and that on the learning rate until the next one.
+struct OverlapFactors {
+  double progress_scale = 1;  // c
+  double own_share = 1;       // k
+  double lr_scale = 1;        // f
+  double momentum = 0;        // mu
+};
+
+OverlapFactors FactorsFor(const built_in::OverlappedDilocoConfig& config,
+                          const OverlapSetting& setting);
+
+}  // namespace starling
+
+#endif  // OPTIM_ALGORITHMS_DILOCO_OVERLAPPED_FACTORS_H_

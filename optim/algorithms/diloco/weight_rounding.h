@@ -1,0 +1,40 @@
+// Rounds weights as a model with 16-bit tensors will, when it takes them over from the engine.
+#ifndef OPTIM_ALGORITHMS_DILOCO_WEIGHT_ROUNDING_H_
+#define OPTIM_ALGORITHMS_DILOCO_WEIGHT_ROUNDING_H_
+
+#include <cstdint>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/types/span.h"
+#include "core/buffer.h"
+#include "core/layout.h"
+
+namespace starling {
+
+// Knows which elements of a layout are stored in 16 bits.
+class WeightRounding {
+ public:
+  // `types` are by TensorInfo::number, or empty if no tensor has 16 bits.
+  absl::Status Start(const Layout& layout, absl::Span<const DType> types, Place place);
+
+  bool rounds_any() const { return !runs_.empty(); }
+
+  // Rounds `values`, which are the elements `range`.
+  void Round(const Range& range, Buffer values) const;
+
+ private:
+  // Adjacent tensors of one type, with their padding.
+  struct Run {
+    int64_t begin;
+    int64_t end;
+    DType type;
+  };
+
+  std::vector<Run> runs_;
+  Arena scratch_;
+};
+
+}  // namespace starling
+
+#endif  // OPTIM_ALGORITHMS_DILOCO_WEIGHT_ROUNDING_H_

@@ -1,0 +1,53 @@
+// The interface through which a script's loop serves an overlapped algorithm that streams fragments
+// of the model, and tells it what only the script's side can know.
+#ifndef OPTIM_STREAM_CONTROL_H_
+#define OPTIM_STREAM_CONTROL_H_
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "core/buffer.h"
+#include "core/layout.h"
+#include "optim/overlap_control.h"
+#include "optim/timetable.h"
+
+namespace starling {
+
+// With several fragments, its timetable and not StepInfo::mixes says when it exchanges.
+// StepInfo::tokens and the trained steps then count from one turn to the next.
+class StreamControl : public OverlapControl {
+ public:
+  // Before Start, it gives the type in which the model stores each tensor, by TensorInfo::number.
+  virtual void SetStoredTypes(std::vector<DType> types) = 0;
+
+  // Says that the script changes the weights between steps, as pruning and clamping do. Only an
+  // algorithm that may scale the workers' progress up needs to know.
+  virtual void SetWeightsAreEdited() = 0;
+  virtual bool may_scale_progress() const = 0;
+
+  // The interval is valid from Start on.
+  virtual Timetable timetable() const = 0;
+  virtual void SetTimetable(int64_t interval, int64_t delay) = 0;
+
+  // Returns a range outside which the next step, `step`, neither uses nor changes x and the state,
+  // except for the optimizer's update and for a rejection.
+  virtual Range RangeOfStep(int64_t step) const = 0;
+
+  // The factor on the inner learning rate. A loop that makes the local steps in another engine
+  // copies it there after each turn.
+  virtual double lr_scale() const = 0;
+  virtual void SetLrScale(double scale) = 0;
+
+  // Returns the elements of which the turn in `step` needs the row squares (row_squares.h), if any.
+  // Unless SetRowSquares gives them before that step ends, they come from the worker's optimizer.
+  virtual Range RowsToMeasure(int64_t step) const = 0;
+  virtual void SetRowSquares(std::vector<float> squares) = 0;
+
+  // Returns once what the user should be told, and otherwise "".
+  virtual std::string TakeWarning() = 0;
+};
+
+}  // namespace starling
+
+#endif  // OPTIM_STREAM_CONTROL_H_

@@ -1,0 +1,311 @@
+"""methods/slow_link against plain PyTorch, and what both overlapped recipes owe a script."""
+
+import copy
+import io
+import itertools
+import math
+import unittest
+import warnings
+
+import apis
+import starling
+import torch
+import torch.distributed as dist
+import torch.distributed.checkpoint as dcp
+from apis import APIS, adamw, told
+from fake_times import pretend
+from torch import nn
+from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
+from torch.distributed.device_mesh import init_device_mesh
+from torch.distributed.fsdp import fully_shard
+from unequal_sites import whole
+from workers import assert_same, flat, loss, mean, net, on, train
+
+RECIPES = "slow_link", "low_bandwidth"
+EARLIER = {"recipe": "methods/low_bandwidth"}
+METHOD = {  # the recipe without compression
+    "algorithm": {
+        "name": "overlapped_diloco",
+        "config": {
+            "fragments": 16,
+            "scale_inner_lr": True,
+            "outer_momentum": 0.6,
+            "row_weights": True,
+        },
+    },
+}
+
+
+def every(steps):
+    return {"mixing.every_steps": steps}
+
+
+def sgd(model):
+    return torch.optim.SGD(model.parameters(), 0.002, momentum=0.5)
+
+
+def matrix(dtype=torch.float64, columns=32):
+    """With 1,024 columns, each of its rows is one fragment."""
+    torch.manual_seed(0)
+    return nn.Linear(columns, 16, bias=False, dtype=dtype)
+
+
+def fit(model, optimizer, steps, after=lambda: None):
+    """Each worker's targets concern other rows."""
+    rank = dist.get_rank()
+    for step in steps:
+        generator = torch.Generator().manual_seed(997 * rank + step)
+        weight = next(model.parameters())
+        inputs = torch.randn(8, weight.shape[1], generator=generator).to(weight.dtype)
+        errors = model(inputs) - inputs[:, :16]
+        (errors * torch.arange(1, 17).roll(5 * rank)).square().mean().div(50).backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        after()
+    return model
+
+
+def one_bit(values):
+    is_below = values < values.mean()
+    return torch.where(is_below, values[is_below].mean(), values[~is_below].mean())
+
+
+def in_plain_torch(make_optimizer, steps, interval, lr_scale, own_share, momentum):
+    model = matrix(columns=1024)
+    optimizer = make_optimizer(model)
+    lr = optimizer.param_groups[0]["lr"]
+    optimizer.param_groups[0]["lr"] = lr * lr_scale[0]
+    x = model.weight.data
+    anchor, start = x.clone(), x.clone()
+    errors, velocity = torch.zeros_like(x), torch.zeros_like(x)
+    weights = torch.ones(16)
+    turns = min(interval, 16)
+    in_flight = []
+    for step in range(steps):
+        fit(model, optimizer, [step])
+        first, stop = ((step % interval + one) * turns // interval * 16 // turns for one in (0, 1))
+        if first == stop:
+            continue
+        optimizer.param_groups[0]["lr"] = lr * lr_scale[1]
+        x[in_flight] += anchor[in_flight] - start[in_flight]
+        start[in_flight] = anchor[in_flight]
+        rows = in_flight = list(range(first, stop))
+        progress = start[rows] - x[rows]
+        x[rows] = start[rows] = anchor[rows] - own_share * progress
+        undoes = torch.cosine_similarity(progress.flatten(), velocity[rows].flatten(), 0) < -1 / 3
+        errors[rows] *= 0 if undoes and momentum else 0.9
+        errors[rows] += weights[rows, None] * progress
+        message = torch.stack([one_bit(row) for row in errors[rows]])
+        errors[rows] -= message
+        message = mean(message)
+        velocity[rows] = momentum * velocity[rows] + message
+        anchor[rows] -= message + momentum * velocity[rows]
+        state = optimizer.state[model.weight]
+        if "exp_avg_sq" in state and step // interval % math.ceil(8 / interval) == 0:
+            squares = state["exp_avg_sq"][rows].mean(1) / (1 - 0.999 ** (step + 1))
+            roots = 2 ** ((2 * squares.log2()).floor() / 4)
+            weights[rows] = (roots / mean(roots)).float()
+    return model
+
+
+class RuleTest(unittest.TestCase):
+    @on(2)
+    def test_it_equals_plain_pytorch_and_the_optimizer_shows_its_own_rate(self):
+        for api, (make_optimizer, interval, *factors) in zip(
+            itertools.cycle(APIS),
+            [
+                (adamw, 2, (1, 2**0.5), 1, 0),
+                (adamw, 32, (2**-0.6, 2**-0.6), 0.75, 0.5),
+                (sgd, 8, (0.5, 0.5), 0.6, 0.5),
+            ],
+        ):
+            model = matrix(columns=1024)
+            inner = make_optimizer(model)
+            rate = inner.param_groups[0]["lr"]
+            loop = apis.wrap(api, model, inner, "slow_link", set=every(interval))
+            steps = 3 * interval + 9
+            fit(*loop[:2], range(steps))
+            self.assertEqual(inner.param_groups[0]["lr"], rate)
+            assert_same(model, in_plain_torch(make_optimizer, steps, interval, *factors), 1e-9)
+
+    @on(2)
+    def test_a_lab_has_no_vote_on_rows_that_its_data_hardly_concern(self):
+        # Lab 0 pulls towards 1, and lab 1 nine times more weakly towards -1.
+        target, strength = [(1, 9), (-1, 1)][dist.get_rank()]
+        for kind in torch.optim.Adam, torch.optim.RMSprop, torch.optim.Adamax:
+            model = nn.Linear(1, 4, bias=False)
+            nn.init.zeros_(model.weight)
+            loop = apis.wrap("DataParallel", model, kind(model.parameters()), "slow_link")
+            for step in range(150):
+                loop.optimizer.param_groups[0]["lr"] = 0.05 * (1 - step / 150)
+                (strength * (loop.model(torch.ones(1)) - target).square().sum()).backward()
+                loop.optimizer.step()
+                loop.optimizer.zero_grad()
+            loop.api.average()
+            assert_same(model, torch.full([4], 0.8), 0.1)
+
+    @on(2)
+    def test_a_worker_that_overflows_restarts_from_the_others_model(self):
+        loop = apis.started("Optimizer", "slow_link", set=every(4))
+        with told("got no weight"):
+            for step in range(12):
+                loop.api.add_tokens(1)
+                factor = math.nan if (step, dist.get_rank()) == (5, 1) else 1
+                (factor * loss(loop.model, step)).backward()
+                loop.optimizer.step()
+                loop.optimizer.zero_grad()
+        self.assertTrue(flat(loop.model).isfinite().all())
+
+
+class WeightsTest(unittest.TestCase):
+    @on(2)
+    def test_at_a_rate_of_0_no_16_bit_weight_moves(self):
+        for recipe, dtype in itertools.product(RECIPES, [torch.bfloat16, torch.float16]):
+            model = matrix(dtype)
+            loop = apis.wrap("DataParallel", model, adamw(model), recipe)
+            fit(*loop[:2], range(6))
+            loop.optimizer.param_groups[0]["lr"] = 0
+            settled = flat(fit(*loop[:2], range(6, 12)))
+            assert_same(fit(*loop[:2], range(12, 30)), settled, 0)
+
+    @on(2)
+    def test_a_pruned_model_learns_and_resumes_exactly(self):
+        def pruned(recipe):
+            model = matrix()
+            loop = apis.wrap("DataParallel", model, adamw(model), recipe)
+            return loop, lambda: model.weight.data.mul_(torch.eye(16, 32))
+
+        for recipe in RECIPES:
+            loop, prune = pruned(recipe)
+            fit(*loop[:2], range(21), prune)
+            saved = copy.deepcopy([part.state_dict() for part in loop[:2]])
+            fit(*loop[:2], range(21, 120), prune)
+            with loop.api.averaged(exact=False) as outer:
+                assert_same(outer, torch.eye(16, 32).flatten(), 0.15)
+            resumed, prune = pruned(recipe)
+            for part, state in zip(resumed[:2], saved, strict=True):
+                part.load_state_dict(state)
+            assert_same(fit(*resumed[:2], range(21, 120), prune), loop.model, 0)
+
+    @on(2)
+    def test_averages_and_edits_without_effect_do_not_change_the_factors(self):
+        loop = apis.started("Optimizer", "low_bandwidth")
+        for step in range(6):
+            train(*loop[:2], [step])
+            with torch.no_grad():
+                next(loop.model.parameters()).clamp_(-100, 100)
+            with loop.api.averaged():
+                pass
+            if step == 2:
+                loop.api.average()
+        self.assertIs(loop.optimizer.state_dict()["starling"]["edits"], False)
+
+    @on(2)
+    def test_outer_steps_that_keep_growing_are_told_before_they_overflow(self):
+        for recipe, setting in zip(RECIPES, ["outer_lr", "progress_scale"], strict=True):
+            model = matrix()
+            settings = {f"algorithm.config.{setting}": 2.5}
+            loop = apis.wrap("DataParallel", model, adamw(model), recipe, set=settings)
+            with told("outer steps keep growing"):
+                fit(*loop[:2], range(60), lambda model=model: model.weight.data.zero_())
+            with loop.api.averaged(exact=False) as outer:
+                self.assertLess(flat(outer).abs().max(), 1e15)
+
+
+class LanesTest(unittest.TestCase):
+    @on(4)
+    def test_replicas_shards_and_whole_models_agree_across_a_resume(self):
+        group = init_device_mesh("cpu", (2, 2), mesh_dim_names=("workers", "pair"))["pair"]
+
+        def trained(interval, model, has_inner=True, resumes=False, **options):
+            options |= {"group": group, "set": every(interval)}
+            if has_inner:
+                wrapper = starling.DataParallel(model, method=METHOD, **options)
+                loop = apis.Loop(wrapper, adamw(model), wrapper)
+            else:
+                own = starling.Optimizer(model, {**METHOD, "optimizer": "adam"}, **options)
+                loop = apis.Loop(model, own, own)
+            train(*loop[:2], range(11))
+            if resumes:
+                torch.save(loop.optimizer.state_dict(), file := io.BytesIO())
+                loop.optimizer.load_state_dict(torch.load(io.BytesIO(file.getvalue())))
+            train(*loop[:2], range(11, 26))
+            loop.api.close()
+            return whole(model)
+
+        def sharded():
+            return fully_shard(net(), mesh=group)
+
+        # Each lane has its own fragments, so only an interval of 1 equals that of a whole model.
+        assert_same(trained(1, net(), resumes=True), trained(1, net(), lanes="whole"))
+        assert_same(trained(16, net(), resumes=True), trained(16, sharded()))
+        replicas = nn.parallel.DistributedDataParallel(net(), process_group=group.get_group())
+        assert_same(trained(16, replicas, has_inner=False), trained(16, sharded(), has_inner=False))
+
+
+class AutoTest(unittest.TestCase):
+    @staticmethod
+    def auto(settings=None, **options):
+        return apis.started("DataParallel", "auto", set=settings, **options)
+
+    @on(2)
+    def test_the_interval_changes_in_mid_run_and_resumes_at_any_turn(self):
+        pretend(exchange_steps=6.5)
+        loop = self.auto()
+        states = {}
+
+        def save(step):
+            states[step] = copy.deepcopy([part.state_dict() for part in loop[:2]])
+
+        train(*loop[:2], range(30), save)
+        last = loop.api.history["choice"][-1]
+        self.assertEqual((last["every_steps"], last["delay"]), (8, 1))
+        for step in 7, 8, 15, 20:
+            resumed = self.auto()
+            for part, state in zip(resumed[:2], states[step], strict=True):
+                part.load_state_dict(state)
+            assert_same(train(*resumed[:2], range(step + 1, 30)), loop.model, 0)
+
+    @on(4)
+    def test_a_run_keeps_the_recipe_of_its_checkpoint_and_of_its_history(self):
+        pretend(exchange_steps=2)
+        group = init_device_mesh("cpu", (2, 2), mesh_dim_names=("workers", "pair"))["pair"]
+        for number, options in enumerate([{}, {"group": group}]):
+            loop = self.auto(EARLIER, **options)
+            train(*loop[:2], range(11))
+            state = dict(zip(("model", "optimizer"), get_state_dict(*loop[:2]), strict=True))
+            dcp.save(state, checkpoint_id=f"earlier{number}")
+            train(*loop[:2], range(11, 20))
+
+            resumed = self.auto(**options)
+            state = dict(zip(("model", "optimizer"), get_state_dict(*resumed[:2]), strict=True))
+            dcp.load(state, checkpoint_id=f"earlier{number}")
+            set_state_dict(
+                *resumed[:2], model_state_dict=state["model"], optim_state_dict=state["optimizer"]
+            )
+            assert_same(train(*resumed[:2], range(11, 20)), loop.model, 0)
+            self.assertEqual(resumed.api.history, loop.api.history)
+            replay = self.auto({"faults": loop.api.history}, **options)
+            assert_same(train(*replay[:2], range(20)), loop.model, 0)
+
+    @on(2)
+    def test_settings_of_the_earlier_rule_keep_their_result(self):
+        pretend(exchange_steps=0.5)
+        for settings in (
+            {"algorithm.config.outer_momentum": 0.3},
+            {"algorithm": {"name": "overlapped_diloco", "config": {"own_share": 0.6}}},
+            {"algorithm.name": "diloco"},
+            EARLIER,
+        ):
+            overrides = {key: value for key, value in settings.items() if key != "recipe"}
+            with warnings.catch_warnings():
+                warnings.simplefilter("ignore")
+                loop = self.auto(settings | every(3))
+                expected = apis.started("DataParallel", "low_bandwidth", set=overrides | every(3))
+                assert_same(train(*loop[:2]), train(*expected[:2]), 0)
+        with self.assertRaisesRegex(starling.ConfigError, "the recipe of .* not 'diloco'"):
+            self.auto({"recipe": "diloco"})
+
+
+if __name__ == "__main__":
+    unittest.main()
