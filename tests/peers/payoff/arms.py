@@ -50,8 +50,9 @@ def _alone(training: TimedTraining) -> None:
 
 def _with_auto(training: TimedTraining) -> None:
     dist.init_process_group("gloo", store=dist.HashStore(), rank=0, world_size=1)
+    settings = {"min_workers": 2, "recipe": "methods/low_bandwidth"}  # that of the manual's figure
     model = starling.DataParallel(
-        training.net, method="auto", site=site_folder(training.site), set={"min_workers": 2}
+        training.net, method="auto", site=site_folder(training.site), set=settings
     )
     training.kept_open.append(model)
     training.loop(model, training.new_optimizer(), model.steps(training.plan.steps))

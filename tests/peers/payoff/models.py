@@ -5,18 +5,39 @@ import torch.nn.functional as F
 from torch import nn
 
 
-class TinyGpt(nn.Module):
-    """One transformer block over 64 characters, with ALiBi in place of position embeddings."""
+class _Block(nn.Module):
+    """A transformer block without biases."""
 
-    def __init__(self, width: int, heads: int = 4, context: int = 16) -> None:
+    def __init__(self, width: int, heads: int) -> None:
         super().__init__()
         self.heads = heads
-        self.embed = nn.Embedding(64, width)
         self.qkv = nn.Linear(width, 3 * width, bias=False)
         self.out = nn.Linear(width, width, bias=False)
         self.up = nn.Linear(width, 4 * width, bias=False)
         self.down = nn.Linear(4 * width, width, bias=False)
-        self.head = nn.Linear(width, 64, bias=False)
+
+    def forward(self, x: torch.Tensor, mask: torch.Tensor) -> torch.Tensor:
+        width = x.shape[1:]
+        projected = self.qkv(F.layer_norm(x, width))
+        by_head = projected.view(-1, mask.shape[-1], 3, self.heads, width[0] // self.heads)
+        query, key, value = by_head.permute(2, 0, 3, 1, 4)
+        scores = torch.add(mask, query @ key.mT, alpha=1 / query.shape[-1])
+        attended = scores.softmax(-1) @ value
+        x = x + self.out(attended.transpose(1, 2).reshape(x.shape))
+        hidden = self.up(F.layer_norm(x, width)).relu()
+        return x + self.down(hidden)
+
+
+class TinyGpt(nn.Module):
+    """Transformer blocks with ALiBi in place of position embeddings."""
+
+    def __init__(
+        self, width: int, heads: int = 4, context: int = 16, depth: int = 1, vocabulary: int = 64
+    ) -> None:
+        super().__init__()
+        self.embed = nn.Embedding(vocabulary, width)
+        self.blocks = nn.ModuleList(_Block(width, heads) for _ in range(depth))
+        self.head = nn.Linear(width, vocabulary, bias=False)
         distance = torch.arange(context)[:, None] - torch.arange(context)
         slopes = 2.0 ** (1 - torch.arange(heads))
         bias = -slopes[:, None, None] * distance
@@ -24,16 +45,9 @@ class TinyGpt(nn.Module):
 
     def forward(self, tokens: torch.Tensor) -> torch.Tensor:
         x = self.embed(tokens.flatten())
-        width = x.shape[1:]
-        projected = self.qkv(F.layer_norm(x, width))
-        by_head = projected.view(*tokens.shape, 3, self.heads, -1)
-        query, key, value = by_head.permute(2, 0, 3, 1, 4)
-        scores = torch.add(self.mask, query @ key.mT, alpha=1 / query.shape[-1])
-        attended = scores.softmax(-1) @ value
-        x = x + self.out(attended.transpose(1, 2).reshape(x.shape))
-        hidden = self.up(F.layer_norm(x, width)).relu()
-        x = x + self.down(hidden)
-        return self.head(F.layer_norm(x, width))
+        for block in self.blocks:
+            x = block(x, self.mask)
+        return self.head(F.layer_norm(x, x.shape[1:]))
 
 
 class LargerGpt(nn.Module):

@@ -1,12 +1,13 @@
-"""Fine-tunes distilgpt2 on Tiny Shakespeare: alone, with all-reduce and with methods/low_bandwidth.
+"""Compares methods with one worker and all-reduce on models that had no part in fitting a recipe.
 
-    PYTHON -m tests.peers.payoff.real_model --data=DATA
+    PYTHON -m tests.peers.payoff.real_model --data=DATA --tasks gpt two_corpora --intervals 2 32
+        [--methods methods/slow_link 'methods/diloco,mixing.compressor.name=one_bit']
 
-There are two workers. All arms have the same steps, the same local batch and a usual learning rate
-that was not tuned. Dropout is off, so that one process with both batches equals all-reduce. The
-gain kept is (alone - method) / (alone - all-reduce), in test loss, and `sd` is the standard
-deviation over the seeds. Runs that --results holds are not repeated, so name a new file after a
-change to Starling.
+`gpt` trains 0.83 M parameters from scratch, and the other tasks fine-tune distilgpt2. There are two
+workers. All arms have the same steps, the same local batch and a usual learning rate that was not
+tuned. Dropout is off, so that one process with both batches equals all-reduce. The gain kept is
+(alone - method) / (alone - all-reduce), in test loss, and `sd` is the standard deviation over the
+seeds. Runs that --results holds are not repeated, so name a new file after a change to Starling.
 """
 
 import argparse
@@ -25,15 +26,18 @@ from tests.peers.payoff.scores import Scores, spread
 from tests.peers.payoff.tasks import (
     SHAKESPEARE,
     FineTuningTask,
+    Larger,
     add_data_flag,
+    read_captions,
     read_data,
-    split_windows,
+    split_sources,
 )
-from tests.peers.payoff.training import Examples, configure_torch
+from tests.peers.payoff.training import Task, configure_torch
 
 _MODEL = "distilbert/distilgpt2"
 _FILES = ["config.json", "model.safetensors", "tokenizer*", "vocab.json", "merges.txt"]
 _CONTEXT = 32
+_TEST_WINDOWS = 64
 
 
 class Logits(nn.Module):
@@ -54,9 +58,15 @@ class Full(FineTuningTask):
     batch = 2
     rates = {1: 5e-5, 2: 5e-5}
 
-    def __init__(self, folder: str, splits: list[Examples]) -> None:
-        self._folder = folder
-        self.train, self.test = splits
+    def __init__(self, args: argparse.Namespace) -> None:
+        self._folder = snapshot_download(_MODEL, allow_patterns=_FILES)
+        tokenizer = AutoTokenizer.from_pretrained(self._folder)
+        texts = [text.decode() for text in self.texts(args)]
+        corpora = [torch.tensor(tokenizer.encode(text, verbose=False)) for text in texts]
+        self.train, self.test = split_sources(corpora, _CONTEXT, _TEST_WINDOWS)
+
+    def texts(self, args: argparse.Namespace) -> list[bytes]:
+        return [read_data(args, SHAKESPEARE)]
 
     def language_model(self) -> nn.Module:
         return GPT2LMHeadModel.from_pretrained(
@@ -80,7 +90,32 @@ class Lora(Full):
         return peft.get_peft_model(super().language_model(), config)
 
 
-_TASKS = {"full": Full, "lora": Lora}
+class WidenedLogits(Logits):
+    """Takes weights in bfloat16, and computes in float32, which most CPUs do faster."""
+
+    def forward(self, tokens: torch.Tensor) -> torch.Tensor:
+        widened = {name: weight.float() for name, weight in self.model.named_parameters()}
+        output = torch.func.functional_call(self.model, widened, tokens, {"use_cache": False})
+        return output.logits.flatten(0, 1)
+
+
+class TwoCorpora(Full):
+    """Trains the blocks in bfloat16. One lab has Shakespeare, and the other German captions."""
+
+    steps = 160
+    batch = 1
+    sources = 2
+
+    def texts(self, args: argparse.Namespace) -> list[bytes]:
+        return [read_data(args, SHAKESPEARE), read_captions(args, "de")]
+
+    def net(self) -> nn.Module:
+        model = self.language_model().requires_grad_(False)
+        model.transformer.h.bfloat16().requires_grad_(True)
+        return WidenedLogits(model).train()
+
+
+_TASKS = {"gpt": Larger, "two_corpora": TwoCorpora, "full": Full, "lora": Lora}
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -90,27 +125,21 @@ def parse_arguments() -> argparse.Namespace:
     add_data_flag(parser)
     add = parser.add_argument
     add("--tasks", nargs="+", choices=_TASKS, default=list(_TASKS))
-    add("--methods", nargs="*", default=["low_bandwidth"], help="as for untuned.py")
-    add("--interval", type=int, default=16, help="for methods that lack their own")
+    add("--methods", nargs="*", default=["methods/slow_link"], help="each with any ,path=value")
+    add("--intervals", nargs="+", type=int, default=[2])
     add("--seeds", nargs="+", type=int, default=[1, 2, 3])
     add("--steps", type=int, help="by default each task's own")
-    add("--test_windows", type=int, default=64, help=f"of {_CONTEXT} tokens")
     add("--results", type=Path, default="real_model.jsonl")
     return parser.parse_args()
 
 
-def load_tasks(args: argparse.Namespace) -> dict[str, Full]:
-    """Names each task with its sizes, so that a results file never mixes them."""
-    text = read_data(args, SHAKESPEARE).decode()
-    folder = snapshot_download(_MODEL, allow_patterns=_FILES)
-    tokenizer = AutoTokenizer.from_pretrained(folder)
-    tokens = torch.tensor(tokenizer.encode(text, verbose=False))
-    splits = split_windows(tokens, _CONTEXT, args.test_windows)
+def load_tasks(args: argparse.Namespace) -> dict[str, Task]:
+    """Names each task with its steps, so that a results file never mixes them."""
     tasks = {}
     for name in args.tasks:
-        task = _TASKS[name](folder, splits)
+        task = _TASKS[name](args)
         task.steps = args.steps or task.steps
-        tasks[f"{name}, {task.steps} steps, {args.test_windows} test windows"] = task
+        tasks[f"{name}, {task.steps} steps"] = task
     return tasks
 
 
@@ -120,7 +149,8 @@ def print_row(label: str, values: list[float], digits: int) -> None:
 
 
 def print_table(scores: Scores, cell: Cell, methods: list[str]) -> None:
-    print(f"{cell.task:38}     mean       sd  by seed")
+    title = f"{cell.task}, interval {cell.interval}"
+    print(f"{title:38}     mean       sd  by seed")
     for method in [*BASELINES, *methods]:
         losses = scores.by_seed(cell, method)
         print_row(f"loss, {method}", list(losses.values()), digits=4)
@@ -135,8 +165,8 @@ def main() -> None:
     logging.disable_progress_bar()
     configure_torch()
     tasks = load_tasks(args)
-    cells = [Cell(name, workers=2, interval=args.interval) for name in tasks]
-    train_missing(tasks, cells, args.methods, args.seeds, args.results)
+    cells = [Cell(name, 2, interval) for name in tasks for interval in args.intervals]
+    train_missing(tasks, cells, [*BASELINES, *args.methods], args.seeds, args.results)
     scores = Scores(args.results, args.seeds)
     for cell in cells:
         print_table(scores, cell, args.methods)

@@ -4,15 +4,13 @@ import json
 import tempfile
 import time
 import warnings
-from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import torch
 import torch.distributed as dist
 
-from tests.peers.payoff.methods import resolve
-from tests.peers.payoff.training import Task, evaluate, train
+from tests.peers.payoff.training import Method, Task, evaluate, train
 
 BASELINES = ("alone", "allreduce")
 
@@ -40,8 +38,18 @@ class Cell(NamedTuple):
 
     def run(self, method: str, seed: int) -> Run:
         workers = 1 if method == "alone" else self.workers
-        interval = 1 if method in (*BASELINES, "gossip", "qsgd") else self.interval
+        interval = 1 if method in BASELINES else self.interval
         return Run(self.task, workers, interval, method, seed)
+
+
+def _parse_method(run: Run) -> Method:
+    """Reads a recipe or a file, and then any number of ",path=value"."""
+    recipe, *assignments = run.method.split(",")
+    overrides: dict[str, Any] = {"mixing.every_steps": run.interval}
+    for assignment in assignments:
+        path, value = assignment.split("=")
+        overrides[path] = value if value.isidentifier() else json.loads(value)
+    return recipe, overrides
 
 
 def read_records(path: Path) -> dict[Run, dict[str, Any]]:
@@ -58,15 +66,14 @@ def _measure(task: Task, run: Run, rank: int) -> dict[str, Any]:
         if run.method in BASELINES:
             net, sent = train(task, lr, run.seed, range(run.workers))
         else:
-            method, lr_factor = resolve(run.method, run.workers, run.interval)
-            net, sent = train(task, lr * lr_factor, run.seed, [rank], method)
+            net, sent = train(task, lr, run.seed, [rank], _parse_method(run))
     if rank != 0:
         return {}
     weights = sum(tensor.numel() for tensor in net.parameters() if tensor.requires_grad)
     allreduce_bytes = 8 * (run.workers - 1) / run.workers * task.steps * weights
     return {
         "loss": round(evaluate(task, net), 5),
-        "traffic": round(sent / (allreduce_bytes or 1), 5),
+        "traffic": round(sent / (allreduce_bytes or 1), 8),
         "seconds": round(run.processes * (time.process_time() - begin), 1),
         "warnings": sorted({str(warning.message) for warning in caught}),
     }
@@ -74,25 +81,20 @@ def _measure(task: Task, run: Run, rank: int) -> dict[str, Any]:
 
 def _work(rank: int, store: str, tasks: dict[str, Task], runs: list[Run], path: Path) -> None:
     dist.init_process_group("gloo", store, rank=rank, world_size=runs[0].processes)
-    measured = {}  # A method can have the same settings at two intervals.
     for run in runs:
-        settings = resolve(run.method, run.workers, run.interval)
-        key = (run.task, run.workers, run.seed, repr(settings))
-        if key not in measured:
-            measured[key] = _measure(tasks[run.task], run, rank)
+        figures = _measure(tasks[run.task], run, rank)
         if rank == 0:
             with path.open("a") as file:
-                print(json.dumps({"run": run, **measured[key]}), file=file)
+                print(json.dumps({"run": run, **figures}), file=file)
     dist.destroy_process_group()
 
 
 def train_missing(
-    tasks: dict[str, Task], cells: list[Cell], methods: Iterable[str], seeds: list[int], path: Path
+    tasks: dict[str, Task], cells: list[Cell], methods: list[str], seeds: list[int], path: Path
 ) -> None:
-    """Adds the runs of the methods and of the baselines that the file lacks."""
+    """Adds the runs that the file lacks. `methods` may hold BASELINES."""
     known = read_records(path)
-    names = [*BASELINES, *methods]
-    wanted = [cell.run(name, seed) for seed in seeds for name in names for cell in cells]
+    wanted = [cell.run(name, seed) for seed in seeds for name in methods for cell in cells]
     missing = [run for run in dict.fromkeys(wanted) if run not in known]
     for processes in sorted({run.processes for run in missing}):
         runs = [run for run in missing if run.processes == processes]

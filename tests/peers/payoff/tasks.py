@@ -7,11 +7,10 @@ from collections.abc import Iterable
 from pathlib import Path
 
 import torch
-import torch.nn.functional as F
 from torch import nn
 
 from tests.peers.payoff.models import LargerGpt, TinyGpt
-from tests.peers.payoff.training import Examples, Task, train
+from tests.peers.payoff.training import Examples, Task
 
 SHAKESPEARE = "tinyshakespeare/input.txt"
 
@@ -39,25 +38,29 @@ def split_windows(tokens: torch.Tensor, context: int, test_size: int) -> list[Ex
     return [(part[:, :-1], part[:, 1:]) for part in (windows[test_size:], windows[:test_size])]
 
 
-def _as_tensor(data: bytes) -> torch.Tensor:
+def split_sources(corpora: list[torch.Tensor], context: int, test_size: int) -> list[Examples]:
+    """Like `split_windows`, but both sets consist of an equal part of each corpus."""
+    splits = [split_windows(tokens, context, test_size // len(corpora)) for tokens in corpora]
+    joined = []
+    for parts in zip(*splits, strict=True):
+        size = min(len(inputs) for inputs, _ in parts)
+        inputs = torch.cat([inputs[:size] for inputs, _ in parts])
+        targets = torch.cat([targets[:size] for _, targets in parts])
+        joined.append((inputs, targets))
+    return joined
+
+
+def read_captions(args: argparse.Namespace, language: str) -> bytes:
+    return gzip.decompress(read_data(args, f"multi30k/train.{language}.gz"))
+
+
+def as_tensor(data: bytes) -> torch.Tensor:
     return torch.frombuffer(bytearray(data), dtype=torch.uint8)
 
 
-def _upper_case_windows(text: bytes) -> list[Examples]:
-    codes = _as_tensor(text.upper()).long()
-    tokens = (codes - 31).clamp(0, 63)
-    return split_windows(tokens, context=16, test_size=1024)
-
-
-def _read_fashion(folder: Path, split: str) -> Examples:
-    def read(name: str, header_bytes: int) -> torch.Tensor:
-        packed = (folder / f"{split}-{name}-ubyte.gz").read_bytes()
-        return _as_tensor(gzip.decompress(packed))[header_bytes:]
-
-    images = read("images-idx3", 16).view(-1, 1, 28, 28)
-    halved = F.avg_pool2d(images.float(), 2)
-    normalized = (halved - 73) / 82
-    return normalized, read("labels-idx1", 8).long()
+def upper_case_tokens(text: bytes) -> torch.Tensor:
+    """Maps a text to 64 characters."""
+    return (as_tensor(text.upper()).long() - 31).clamp(0, 63)
 
 
 class Text(Task):
@@ -69,43 +72,11 @@ class Text(Task):
     width = 32
 
     def __init__(self, args: argparse.Namespace) -> None:
-        self.train, self.test = _upper_case_windows(read_data(args, SHAKESPEARE))
+        tokens = upper_case_tokens(read_data(args, SHAKESPEARE))
+        self.train, self.test = split_windows(tokens, context=16, test_size=1024)
 
     def net(self) -> nn.Module:
         return TinyGpt(self.width)
-
-
-class LongText(Text):
-    """Text in a long run, at an interval that gives four dense workers the recipe's bytes."""
-
-    steps = 16_384
-    intervals = (32,)
-
-
-class Images(Task):
-    """A convolutional net on Fashion-MNIST at half size, with SGD and momentum."""
-
-    steps = 512
-    batch = 8
-    rates = {1: 0.014, 2: 0.04, 4: 0.057}
-
-    def __init__(self, args: argparse.Namespace) -> None:
-        self.train = _read_fashion(args.fashion, "train")
-        self.test = _read_fashion(args.fashion, "t10k")
-
-    def net(self) -> nn.Module:
-        return nn.Sequential(
-            nn.Conv2d(1, 8, 4, stride=2),
-            nn.ReLU(),
-            nn.Flatten(),
-            nn.Linear(288, 48, bias=False),
-            nn.LayerNorm(48),
-            nn.ReLU(),
-            nn.Linear(48, 10),
-        )
-
-    def optimizer(self, parameters: Iterable[nn.Parameter], lr: float) -> torch.optim.Optimizer:
-        return torch.optim.SGD(parameters, lr, momentum=0.9, weight_decay=5e-4, fused=True)
 
 
 class FineTuningTask(Task):
@@ -119,45 +90,16 @@ class FineTuningTask(Task):
         return 1 - progress
 
 
-class Captions(FineTuningTask):
-    """The tiny GPT, pretrained on Tiny Shakespeare, learns Multi30k's captions."""
-
-    steps = 192
-    batch = 4
-    rates = {1: 0.005, 2: 0.0071, 4: 0.01}
-
-    def __init__(self, args: argparse.Namespace) -> None:
-        captions = gzip.decompress(read_data(args, "multi30k/train.en.gz"))
-        self.train, self.test = _upper_case_windows(captions)
-        path = args.cache / "untuned_pretrained.pt"
-        if not path.exists():
-            pretraining = Text(args)
-            pretraining.steps = 2000
-            pretraining.batch = 16
-            net, _ = train(pretraining, lr=0.01, seed=0)
-            torch.save(net.state_dict(), path)
-        self._weights = torch.load(path)
-
-    def net(self) -> nn.Module:
-        net = TinyGpt(Text.width)
-        net.load_state_dict(self._weights)
-        return net
-
-
 class Larger(Task):
     """The larger GPT from scratch on Tiny Shakespeare, at a usual rate that was not tuned."""
 
     steps = 768
     batch = 6
     rates = {1: 1e-3, 2: 1e-3, 4: 1e-3}
-    intervals = (16,)
 
     def __init__(self, args: argparse.Namespace) -> None:
-        tokens = _as_tensor(read_data(args, SHAKESPEARE)).long()
+        tokens = as_tensor(read_data(args, SHAKESPEARE)).long()
         self.train, self.test = split_windows(tokens, context=32, test_size=768)
 
     def net(self) -> nn.Module:
         return LargerGpt()
-
-
-TASKS = {"text": Text, "long": LongText, "images": Images, "finetune": Captions, "larger": Larger}

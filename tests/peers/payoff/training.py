@@ -22,7 +22,7 @@ class Task:
     steps: int
     batch: int  # of one worker
     rates: dict[int, float]  # all-reduce's learning rate, by the number of workers
-    intervals: tuple[int, ...] = (16, 64)  # for many and for few outer steps
+    sources = 1  # equal parts of the examples; worker r of several has part r modulo `sources`
     train: Examples
     test: Examples
 
@@ -31,6 +31,9 @@ class Task:
 
     def optimizer(self, parameters: Iterable[nn.Parameter], lr: float) -> torch.optim.Optimizer:
         return torch.optim.AdamW(parameters, lr, betas=(0.9, 0.99), weight_decay=0.1, fused=True)
+
+    def optimizers(self, net: nn.Module, lr: float) -> list[torch.optim.Optimizer]:
+        return [self.optimizer(net.parameters(), lr)]
 
     def schedule(self, progress: float) -> float:
         return min(progress / 0.05, 0.5 + 0.5 * math.cos(math.pi * progress))
@@ -47,10 +50,12 @@ def configure_torch() -> None:
     torch.backends.mkldnn.enabled = False  # It is slower on small tensors.
 
 
-def batches(task: Task, steps: int, seed: int, rank: int) -> torch.Tensor:
-    """Returns the indices of a worker's examples, by step."""
+def batches(task: Task, steps: int, seed: int, rank: int, has_all: bool = True) -> torch.Tensor:
+    """Returns the indices of a worker's examples by step, from all sources or from its own."""
+    sources = 1 if has_all else task.sources
+    size = len(task.train[0]) // sources
     generator = torch.Generator().manual_seed(1000 * seed + rank)
-    return torch.randint(len(task.train[0]), (steps, task.batch), generator=generator)
+    return torch.randint(size, (steps, task.batch), generator=generator) + size * (rank % sources)
 
 
 def train(
@@ -63,15 +68,17 @@ def train(
     if method:
         recipe, overrides = method
         model = DataParallel(net, method=recipe, set=overrides)
-    optimizer = task.optimizer(model.parameters(), lr)
+    optimizers = task.optimizers(net, lr)
     inputs, targets = task.train
-    indices = torch.cat([batches(task, task.steps, seed, rank) for rank in ranks], 1)
+    is_alone = len(ranks) == 1 and not method
+    indices = torch.cat([batches(task, task.steps, seed, rank, is_alone) for rank in ranks], 1)
     for step, rows in enumerate(indices):
-        optimizer.param_groups[0]["lr"] = lr * task.schedule((step + 0.5) / task.steps)
         loss = task.loss(model(inputs[rows]), targets[rows])
         loss.backward()
-        optimizer.step()
-        optimizer.zero_grad()
+        for optimizer in optimizers:
+            optimizer.param_groups[0]["lr"] = lr * task.schedule((step + 0.5) / task.steps)
+            optimizer.step()
+            optimizer.zero_grad()
     if not method:
         return net, 0
     sent = model.bytes_sent
