@@ -70,6 +70,7 @@ plugin_library(
         "//optim:stream_control",
         "//optim:timetable",
         "//optim:worker",
+        "//third_party/glog",
     ],
 )
 

@@ -13,7 +13,7 @@
 namespace starling {
 
 // What a pseudo-gradient stands for.
-struct Trained {
+struct TokenCount {
   double tokens = 0;
   double steps = 0;
 };
@@ -24,13 +24,13 @@ class FragmentTokens {
   explicit FragmentTokens(int64_t fragments = 1) : counts_(fragments) {}
 
   // Adds what was trained since the last turn. Returns the count of `turn`, which begins anew.
-  Trained Take(const Turn& turn, const Trained& since_last_turn) {
-    for (Trained& count : counts_) {
+  TokenCount Take(const Turn& turn, const TokenCount& since_last_turn) {
+    for (TokenCount& count : counts_) {
       count.tokens += since_last_turn.tokens;
       count.steps += since_last_turn.steps;
     }
     // The fragments of a turn have equal counts, unless the timetable has just changed.
-    const Trained taken = counts_[turn.first];
+    const TokenCount taken = counts_[turn.first];
     for (int64_t fragment = turn.first; fragment < turn.end; ++fragment) counts_[fragment] = {};
     return taken;
   }
@@ -42,7 +42,7 @@ class FragmentTokens {
   }
 
  private:
-  std::vector<Trained> counts_;
+  std::vector<TokenCount> counts_;
 };
 
 }  // namespace starling

@@ -391,7 +391,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
 
   // The norm is added up by tensor, so that no bit depends on buckets.
   absl::StatusOr<Contribution> OwnContribution(const StepInfo& info, const Turn& turn) {
-    Trained trained =
+    TokenCount trained =
         tokens_.Take(turn, {info.tokens.value_or(0), static_cast<double>(trained_steps_)});
     double squares = 0;
     for (const int piece : pieces_.Of(turn)) {
