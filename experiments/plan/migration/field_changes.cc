@@ -159,6 +159,9 @@ constexpr FieldChange kChanges[] = {
     {4, kAdded, "Train.threads_per_worker", ""},
     {4, kAdded, "Train.validate_at_ends", ""},
     {4, kAdded, "Train.workers_per_pass", ""},
+    {5, kAdded, "built_in.OverlappedDilocoConfig.fragments", ""},
+    {5, kAdded, "built_in.OverlappedDilocoConfig.scale_inner_lr", ""},
+    {5, kAdded, "built_in.OverlappedDilocoConfig.row_weights", ""},
 };
 
 }  // namespace

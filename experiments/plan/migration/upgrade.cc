@@ -79,6 +79,10 @@ absl::Status CheckCompression(absl::string_view assignment) {
 
 void UpgradeConfig(int format, Experiment* config) {
   if (format == kFormatVersion) return;
+  if (format >= 4) {  // Later formats differ only by their table of fields.
+    FillDefaultsOf(format, config);
+    return;
+  }
   const bool has_successor = config->mixing().has_every_steps() && !LocalSteps(*config).is_set();
   // Only gossip mixed at the start of an interval. The local methods always averaged at its end.
   if (LocalSteps(*config).exists() && !config->mixing().has_at_interval_start()) {
