@@ -94,7 +94,9 @@ def _phases(row: Row, config: Config) -> Iterator[str]:
     steps = int(config["train.max_steps"])
     start = int(config.get("algorithm.config.start_step", 0))
     fragments = int(config.get("algorithm.config.fragments", 1))
-    interval = int(config["mixing.every_steps"]) * fragments
+    interval = int(config["mixing.every_steps"])
+    if config["algorithm.name"] == "diloco":  # Its fragments take one interval each.
+        interval *= fragments
     if (
         max(
             start,
