@@ -179,13 +179,13 @@ class WeightsTest(unittest.TestCase):
             loop, prune = pruned(recipe)
             fit(*loop[:2], range(21), prune)
             saved = copy.deepcopy([part.state_dict() for part in loop[:2]])
-            fit(*loop[:2], range(21, 120), prune)
+            fit(*loop[:2], range(21, 240), prune)
             with loop.api.averaged(exact=False) as outer:
                 assert_same(outer, torch.eye(16, 32).flatten(), 0.15)
             resumed, prune = pruned(recipe)
             for part, state in zip(resumed[:2], saved, strict=True):
                 part.load_state_dict(state)
-            assert_same(fit(*resumed[:2], range(21, 120), prune), loop.model, 0)
+            assert_same(fit(*resumed[:2], range(21, 240), prune), loop.model, 0)
 
     @on(2)
     def test_averages_and_edits_without_effect_do_not_change_the_factors(self):
