@@ -97,12 +97,14 @@ starling_library(
     deps = [":exchange_costs", ":exchange_plan", ":recursion"],
 )
 
+starling_library(name = "step_speedup")
+
 starling_library(
     name = "interval_choice",
-    deps = [":closed_forms", ":exchange_costs", ":recursion"],
+    deps = [":closed_forms", ":exchange_costs", ":recursion", ":step_speedup"],
 )
 
-starling_test(name = "interval_choice_test", deps = [":interval_choice"])
+starling_test(name = "interval_choice_test", deps = [":interval_choice", ":step_speedup"])
 
 starling_library(
     name = "runtime_model",

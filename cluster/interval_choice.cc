@@ -6,13 +6,17 @@
 #include "cluster/closed_forms.h"
 #include "cluster/exchange_costs.h"
 #include "cluster/recursion.h"
+#include "cluster/step_speedup.h"
 
 namespace starling {
 namespace {
 
 constexpr double kLinkHeadroom = 1.15;  // for a link whose rate varies
 constexpr double kMostCompressionShare = 0.04;
-constexpr double kMostLatencyShare = 0.1;
+
+// A mean that is applied before its fragment's next turn costs one more sweep, and with the state
+// on the host two more copies. This is their time over that of the rest.
+constexpr double kLateCorrectionCost = 0.6;
 
 // A smaller difference in speed may be noise, and an idle step takes time too.
 constexpr double kLeastSlowdown = 1.1;
@@ -49,28 +53,77 @@ double DdpStepMs(const IntervalProblem& problem) {
   return AllReduceStepMs(work, {0, problem.ms_per_mb}) + problem.latency_ms;
 }
 
-// Gives `choice`, which hides the exchange of the whole model, the most turns that it can hide too.
-// `least` is the shortest interval that all else allows.
-void AddTurns(const IntervalProblem& problem, const ExchangeCost& link, double step_ms,
-              int64_t least, IntervalChoice* choice) {
-  const int64_t most = std::min(problem.longest, choice->interval + choice->interval / 4);
-  for (int64_t turns = problem.fragments; turns > 1; turns /= 2) {
-    if (turns > choice->interval) continue;
-    const double turn_ms = link.Ms(problem.exchange_mb / static_cast<double>(turns));
-    const double steps = std::clamp(std::ceil(kLinkHeadroom * turn_ms / step_ms), 1.0,
-                                    static_cast<double>(problem.longest));
-    const auto delay = static_cast<int64_t>(steps);
-    const int64_t interval = std::max(least, turns * delay);
-    // At the longest interval the workers may have to wait, and turns add only their latency.
-    const double latencies_ms = static_cast<double>(turns) * link.Ms(0);
-    const bool is_latency_small =
-        latencies_ms <= kMostLatencyShare * static_cast<double>(most) * step_ms;
-    if (interval <= most || (most == problem.longest && is_latency_small)) {
-      choice->interval = std::min(interval, most);
-      choice->delay = std::min(delay, choice->interval / turns);
-      return;
+// What the workers' speeds and the link imply for any interval.
+struct Pace {
+  double step_ms = 0;  // the mean over idle and trained steps
+  double workers = 0;  // each counted by its share of the steps
+  ExchangeCost link;
+};
+
+struct Timing {
+  int64_t interval = 1;
+  int64_t delay = 1;
+};
+
+int64_t StepsFor(double ms, const IntervalProblem& problem, const Pace& pace) {
+  const double steps = std::ceil(ms / pace.step_ms);
+  return static_cast<int64_t>(std::clamp(steps, 1.0, static_cast<double>(problem.longest)));
+}
+
+// The link takes `slowdown` times as long as was measured.
+double IntervalMs(const IntervalProblem& problem, const Pace& pace, const Timing& timing,
+                  double slowdown) {
+  const int64_t turns = std::min(problem.fragments, timing.interval / timing.delay);
+  const auto waiting_ms = [&](int64_t fragments) {
+    const double share = static_cast<double>(fragments) / static_cast<double>(problem.fragments);
+    const double turn_ms = slowdown * pace.link.Ms(share * problem.exchange_mb);
+    return std::max(0.0, turn_ms - static_cast<double>(timing.delay) * pace.step_ms);
+  };
+  const int64_t fewest = problem.fragments / turns;
+  const int64_t larger_turns = problem.fragments % turns;
+  const double waits_ms = static_cast<double>(turns - larger_turns) * waiting_ms(fewest) +
+                          static_cast<double>(larger_turns) * waiting_ms(fewest + 1);
+  const double sweeps = timing.delay < timing.interval ? 1 + kLateCorrectionCost : 1;
+  return static_cast<double>(timing.interval) * pace.step_ms + waits_ms +
+         sweeps * problem.compression_ms;
+}
+
+double FastestStepMs(const IntervalProblem& problem) {
+  return *std::min_element(problem.step_ms.begin(), problem.step_ms.end());
+}
+
+double Speedup(const IntervalProblem& problem, const Pace& pace, const Timing& timing,
+               double slowdown) {
+  const double alone_ms = static_cast<double>(timing.interval) * FastestStepMs(problem);
+  return StepSpeedup(pace.workers, timing.interval, timing.delay, problem.run_steps) * alone_ms /
+         IntervalMs(problem, pace, timing, slowdown);
+}
+
+Timing TimingByCompressionShare(const IntervalProblem& problem, const Pace& pace) {
+  const int64_t hiding = StepsFor(kLinkHeadroom * pace.link.Ms(problem.exchange_mb), problem, pace);
+  const int64_t amortizing =
+      StepsFor(problem.compression_ms / kMostCompressionShare, problem, pace);
+  const int64_t interval = std::max({problem.shortest, hiding, amortizing});
+  if (problem.delay > 0) return {interval, std::min(problem.delay, interval)};
+  // An earlier delay costs another pass over the model, which pays only if it is much earlier.
+  return {interval, 2 * hiding < interval ? hiding : interval};
+}
+
+// Of equally good ones it takes the shortest interval, and then the shortest delay.
+Timing TimingByBestSpeedup(const IntervalProblem& problem, const Pace& pace) {
+  Timing best;
+  double best_speedup = -1;
+  for (int64_t interval = problem.shortest; interval <= problem.longest; ++interval) {
+    for (int64_t turns = std::min(problem.fragments, interval); turns >= 1; --turns) {
+      const Timing timing{interval,
+                          problem.delay > 0 ? std::min(problem.delay, interval) : interval / turns};
+      const double speedup = Speedup(problem, pace, timing, kLinkHeadroom);
+      if (speedup <= best_speedup) continue;
+      best = timing;
+      best_speedup = speedup;
     }
   }
+  return best;
 }
 
 }  // namespace
@@ -78,49 +131,32 @@ void AddTurns(const IntervalProblem& problem, const ExchangeCost& link, double s
 IntervalChoice ChooseInterval(const IntervalProblem& problem) {
   IntervalChoice choice;
   const double target_ms = TargetStepMs(problem);
-  double mean_step_ms = 0;
+  Pace pace;
   double lag_ms = 0;
-  double trained_per_step = 0;
   double apart_per_ms = 0;
   for (const double step_ms : problem.step_ms) {
     const int trained = TrainedStepsOf(step_ms, target_ms);
     choice.trained_steps.push_back(trained);
-    mean_step_ms = std::max(mean_step_ms, step_ms * trained / kIdlePeriod);
+    pace.step_ms = std::max(pace.step_ms, step_ms * trained / kIdlePeriod);
     // A worker that idles is ahead or behind by up to half of one of its steps.
     if (trained < kIdlePeriod) lag_ms = std::max(lag_ms, step_ms / 2);
-    trained_per_step += static_cast<double>(trained) / kIdlePeriod;
+    pace.workers += static_cast<double>(trained) / kIdlePeriod;
     apart_per_ms += 1 / step_ms;
   }
+  pace.link = {problem.latency_ms + lag_ms, problem.ms_per_mb};
 
-  const ExchangeCost link{problem.latency_ms + lag_ms, problem.ms_per_mb};
-  const auto steps_for = [&](double ms) {
-    const double steps = std::ceil(ms / mean_step_ms);
-    return static_cast<int64_t>(std::clamp(steps, 1.0, static_cast<double>(problem.longest)));
-  };
-  const int64_t hiding = steps_for(kLinkHeadroom * link.Ms(problem.exchange_mb));
-  const int64_t amortizing = steps_for(problem.compression_ms / kMostCompressionShare);
-  choice.interval = std::max({problem.shortest, hiding, amortizing});
-  // An earlier delay costs another pass over the model, which pays only if it is much earlier.
-  choice.delay = 2 * hiding < choice.interval ? hiding : choice.interval;
-  if (problem.delay > 0) {
-    choice.delay = std::min(problem.delay, choice.interval);
-  } else {
-    AddTurns(problem, link, mean_step_ms, std::max(problem.shortest, amortizing), &choice);
-  }
-
-  const int64_t turns = std::min(problem.fragments, choice.interval / choice.delay);
-  StepWork overlap;
-  overlap.forward_ms = static_cast<double>(choice.delay) * mean_step_ms;
-  overlap.mb = {problem.exchange_mb / static_cast<double>(turns)};
-  const double turns_ms = static_cast<double>(turns) * OverlappedStepMs(overlap, link);
-  const double rest_ms = static_cast<double>(choice.interval - turns * choice.delay) * mean_step_ms;
-  const double interval_ms = turns_ms + rest_ms + problem.compression_ms;
-  const double fastest_ms = *std::min_element(problem.step_ms.begin(), problem.step_ms.end());
+  const Timing timing = problem.fragments > 1 ? TimingByBestSpeedup(problem, pace)
+                                              : TimingByCompressionShare(problem, pace);
+  choice.interval = timing.interval;
+  choice.delay = timing.delay;
+  const double fastest_ms = FastestStepMs(problem);
   const auto workers = static_cast<double>(problem.step_ms.size());
-  const double trained = trained_per_step * static_cast<double>(choice.interval);
-  choice.goodput = trained / interval_ms / apart_per_ms;
+  const double trained = pace.workers * static_cast<double>(timing.interval);
+  choice.goodput = trained / IntervalMs(problem, pace, timing, 1) / apart_per_ms;
   choice.goodput_of_fastest = 1 / fastest_ms / apart_per_ms;
   choice.goodput_of_all_reduce = workers / DdpStepMs(problem) / apart_per_ms;
+  choice.speedup = Speedup(problem, pace, timing, 1);
+  choice.speedup_of_all_reduce = StepSpeedupOfAllReduce(workers) * fastest_ms / DdpStepMs(problem);
   return choice;
 }
 

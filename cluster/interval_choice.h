@@ -24,6 +24,7 @@ struct IntervalProblem {
   int64_t shortest = 1;
   int64_t longest = 1;
   int64_t fragments = 1;  // that can take turns (optim/timetable.h)
+  int64_t run_steps = 0;  // if the length of the run is known
 };
 
 // A choice with its predictions. Goodput is the steps that the workers train in a given time, over
@@ -35,11 +36,15 @@ struct IntervalChoice {
   double goodput = 0;
   double goodput_of_fastest = 0;  // if it trained alone, and the others not at all
   double goodput_of_all_reduce = 0;
+
+  // The time that the fastest worker alone needs for the same loss, over the time taken.
+  double speedup = 0;
+  double speedup_of_all_reduce = 0;
 };
 
-// Returns the shortest interval that hides the exchange and spends at most 4 % of the time on
-// compression, or else the longest that is allowed. Fragments get as many turns as the latency
-// allows, for which the interval may be up to a quarter longer.
+// With fragments, returns the interval and the delay that have the best expected speed-up
+// (step_speedup.h). Without, returns the shortest interval that hides the exchange and spends at
+// most 4 % of the time on compression, or else the longest that is allowed.
 IntervalChoice ChooseInterval(const IntervalProblem& problem);
 
 }  // namespace starling

@@ -2,6 +2,7 @@
 
 #include <vector>
 
+#include "cluster/step_speedup.h"
 #include "gtest/gtest.h"
 
 namespace starling {
@@ -46,9 +47,33 @@ TEST(IntervalChoice, GivesFragmentsAsManyTurnsAsTheLatencyAllows) {
   EXPECT_DOUBLE_EQ(near.goodput, 1);
   problem.latency_ms = 9000;
   const IntervalChoice far = ChooseInterval(problem);
-  EXPECT_EQ(far.interval, 38);
-  EXPECT_EQ(far.delay, 19);
-  EXPECT_DOUBLE_EQ(far.goodput, 1);
+  EXPECT_GT(far.delay, 4);
+  EXPECT_LT(far.speedup, near.speedup);
+}
+
+TEST(IntervalChoice, GivesUpTimeWhereALongerIntervalWouldLoseMore) {
+  IntervalProblem problem = TwoSitesAt(500);
+  problem.fragments = 16;
+  problem.compression_ms = 10'000;  // An interval of 84 would bring that down to 4 %.
+  const IntervalChoice best = ChooseInterval(problem);
+  EXPECT_LT(best.interval, 42);
+  EXPECT_LT(best.goodput, 0.9);
+  for (int64_t interval = 1; interval <= 100; ++interval) {
+    problem.shortest = interval;
+    problem.longest = interval;
+    EXPECT_LE(ChooseInterval(problem).speedup, best.speedup) << interval;
+  }
+}
+
+TEST(StepSpeedup, FallsWithLongerIntervalsLaterMeansAndShorterRuns) {
+  EXPECT_EQ(StepSpeedup(1, 32, 2, 0), 1);
+  EXPECT_LE(StepSpeedup(2, 1, 1, 1'000'000), StepSpeedupOfAllReduce(2));
+  for (int64_t interval = 1; interval < 500; ++interval) {
+    EXPECT_LT(StepSpeedup(2, interval + 1, 1, 0), StepSpeedup(2, interval, 1, 0));
+  }
+  EXPECT_LT(StepSpeedup(2, 32, 32, 0), StepSpeedup(2, 32, 2, 0));
+  EXPECT_LT(StepSpeedup(2, 32, 2, 160), 1);
+  EXPECT_EQ(StepSpeedup(2, 128, 8, 4096), StepSpeedup(2, 32, 2, 1024));
 }
 
 TEST(IntervalChoice, KeepsTheTurnsOfAnIntervalThatIsTooShortForTheLink) {

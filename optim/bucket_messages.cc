@@ -24,6 +24,7 @@ BucketMessages::BucketMessages(const Worker& worker, uint16_t stream, DType type
       worker_(worker.id),
       type_(type),
       kernels_(worker.mixing.kernels),
+      across_tensors_(dynamic_cast<const KernelsAcrossTensors*>(kernels_)),
       encodes_on_device_(worker.mixing.encodes_on_device && kernels_ != nullptr) {
   int tensor = 0;
   int64_t end = 0;
@@ -52,6 +53,12 @@ void BucketMessages::ForEachTensor(int bucket, absl::FunctionRef<void(const Part
     use({i, tensor, {tensor.offset - layout_.buckets[bucket].offset, tensor.count}, {at, bytes}});
     at += bytes;
   }
+}
+
+std::vector<Range> BucketMessages::TensorsOf(int bucket) const {
+  std::vector<Range> tensors;
+  ForEachTensor(bucket, [&](const Part& part) { tensors.push_back(part.elements); });
+  return tensors;
 }
 
 absl::StatusOr<bool> BucketMessages::UsesKernels(const Buffer& buffer) {
@@ -134,9 +141,23 @@ absl::Status BucketMessages::Encode(int64_t round, int bucket, Buffer values, Bu
                      });
 }
 
+absl::Status BucketMessages::EncodeAndSubtract(int64_t round, int bucket, Buffer values,
+                                               Buffer message) {
+  if (values.place == Place::kDevice && spans_tensors()) {
+    across_tensors_->EncodeAndSubtract(TensorsOf(bucket), values, message);
+    return absl::OkStatus();
+  }
+  RETURN_IF_ERROR(Encode(round, bucket, values, message));
+  return AddDecoded(round, bucket, {{-1, message}}, values);
+}
+
 absl::Status BucketMessages::AddDecoded(int64_t round, int bucket,
                                         absl::Span<const Source> messages, Buffer out) {
   if (out.place == Place::kVirtual) return absl::OkStatus();
+  if (out.place == Place::kDevice && spans_tensors()) {
+    across_tensors_->AddDecodedTensors(TensorsOf(bucket), messages, out);
+    return absl::OkStatus();
+  }
   ASSIGN_OR_RETURN(const bool by_kernels, UsesKernels(out));
   if (out.place == Place::kHost || by_kernels) return AddTensors(round, bucket, messages, out);
   std::vector<HostDetour::Operand> operands = {{out, HostDetour::Access::kReadWrite}};

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/status/status.h"
 #include "core/buffer.h"
 #include "core/layout.h"
 #include "optim/overlap_control.h"
@@ -43,6 +44,14 @@ class StreamControl : public OverlapControl {
   // Unless SetRowSquares gives them before that step ends, they come from the worker's optimizer.
   virtual Range RowsToMeasure(int64_t step) const = 0;
   virtual void SetRowSquares(std::vector<float> squares) = 0;
+
+  // Before Start, it says that x is on a GPU and that the communicator sends from the host.
+  virtual void SetSendsFromHost() = 0;
+
+  // Moves the state between the host and x's GPU, also while an exchange is in flight. That needs
+  // the above and the compressor one_bit. If there is no room, nothing changes.
+  virtual absl::Status MoveState(Place place) = 0;
+  virtual Place state_place() const = 0;
 
   // Returns once what the user should be told, and otherwise "".
   virtual std::string TakeWarning() = 0;

@@ -141,3 +141,7 @@ starling_library(
 starling_library(name = "number", srcs = [], deps = ["//core:buffer", "//core/device:host_device"])
 
 starling_test(name = "number_test", deps = [":number", ":ops", "//core:buffer", "//core/random"])
+
+starling_library(name = "host_threads")
+
+starling_test(name = "host_threads_test", deps = [":host_threads"])

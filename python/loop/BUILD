@@ -197,6 +197,7 @@ starling_library(
         ":torch_device",
         "//cluster:interval_choice",
         "//core:status",
+        "//core/ops:host_threads",
         "//experiments/recipes",
         "//python/engine:bindings",
         "//third_party/pybind11",

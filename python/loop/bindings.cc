@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "cluster/interval_choice.h"
+#include "core/ops/host_threads.h"
 #include "core/status.h"
 #include "experiments/recipes/recipes.h"
 #include "python/loop/loop_plan.h"
@@ -247,6 +248,8 @@ STARLING_BINDINGS(module) {
     return texts;
   });
 
+  module.def("set_most_sweep_threads", &ops::SetMostSweepThreads);
+
   module.attr("IDLE_PERIOD") = kIdlePeriod;
   module.def("choose_interval", [](const py::kwargs& given) {
     IntervalProblem problem;
@@ -261,6 +264,7 @@ STARLING_BINDINGS(module) {
     problem.delay = given["delay"].cast<int64_t>();
     problem.shortest = given["shortest"].cast<int64_t>();
     problem.longest = given["longest"].cast<int64_t>();
+    problem.run_steps = given["run_steps"].cast<int64_t>();
     return ChooseInterval(problem);
   });
   py::class_<IntervalChoice>(module, "IntervalChoice")
@@ -269,7 +273,9 @@ STARLING_BINDINGS(module) {
       .def_readonly("trained_steps", &IntervalChoice::trained_steps)
       .def_readonly("goodput", &IntervalChoice::goodput)
       .def_readonly("goodput_of_fastest", &IntervalChoice::goodput_of_fastest)
-      .def_readonly("goodput_of_all_reduce", &IntervalChoice::goodput_of_all_reduce);
+      .def_readonly("goodput_of_all_reduce", &IntervalChoice::goodput_of_all_reduce)
+      .def_readonly("speedup", &IntervalChoice::speedup)
+      .def_readonly("speedup_of_all_reduce", &IntervalChoice::speedup_of_all_reduce);
 
   py::class_<LoopPlan, std::shared_ptr<LoopPlan>>(module, "LoopPlan")
       .def(py::init(&MakePlan))
@@ -287,6 +293,12 @@ STARLING_BINDINGS(module) {
       .def("lr_scale", &StreamControl::lr_scale)
       .def("set_lr_scale", &StreamControl::SetLrScale)
       .def("take_warning", &StreamControl::TakeWarning)
+      .def("is_state_on_gpu",
+           [](const StreamControl& control) { return control.state_place() == Place::kDevice; })
+      .def("move_state",
+           [](StreamControl& control, bool to_gpu) {
+             InEngine([&] { return control.MoveState(to_gpu ? Place::kDevice : Place::kHost); });
+           })
       .def("rows_to_measure",
            [](const StreamControl& control, int64_t step) {
              const Range range = control.RowsToMeasure(step);

@@ -68,6 +68,7 @@ absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(
   worker->stream_control_ = dynamic_cast<StreamControl*>(parts.algorithm.get());
   if (worker->stream_control_ != nullptr) {
     worker->stream_control_->SetStoredTypes(plan->stored_types);
+    if (members != nullptr && plan->on_gpu) worker->stream_control_->SetSendsFromHost();
     if (plan->keeps_all_errors) parts.worker.mixing.memory = 1;
   }
   parts.worker.sum_over_shards = std::move(peers.sum_over_shards);

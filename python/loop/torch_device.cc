@@ -96,7 +96,7 @@ class TorchDevice final : public Device,
 
 // Compressor kernels that run as torch operations. The name of each operation ends in the
 // compressor's config, as JSON.
-class TorchKernels final : public CompressorKernels {
+class TorchKernels : public CompressorKernels {
  public:
   explicit TorchKernels(const std::string& config)
       : encode_("encode " + config), add_decoded_("add_decoded " + config) {}
@@ -143,6 +143,47 @@ class TorchKernels final : public CompressorKernels {
   const std::string add_decoded_;
 };
 
+// Adds the operations of one_bit that span tensors (starling/_gpu/_one_bit.py).
+class OneBitTorchKernels final : public TorchKernels, public KernelsAcrossTensors {
+ public:
+  explicit OneBitTorchKernels(const std::string& config)
+      : TorchKernels(config),
+        encode_and_subtract_("encode_and_subtract " + config),
+        add_decoded_tensors_("add_decoded_tensors " + config) {}
+
+  void EncodeAndSubtract(absl::Span<const Range> tensors, Buffer values,
+                         Buffer message) const override {
+    torch.run(encode_and_subtract_.c_str(), OffsetsAndCounts(tensors), {values, message});
+  }
+  void AddDecodedTensors(absl::Span<const Range> tensors, absl::Span<const Source> messages,
+                         Buffer out) const override {
+    std::vector<double> numbers = OffsetsAndCounts(tensors);
+    std::vector<Buffer> buffers = {out};
+    for (const Source& message : messages) {
+      numbers.push_back(message.weight);
+      buffers.push_back(message.values);
+    }
+    torch.run(add_decoded_tensors_.c_str(), numbers, buffers);
+  }
+  absl::Status Await() const override {
+    torch.run("await_stream", {}, {});
+    return absl::OkStatus();
+  }
+
+ private:
+  static std::vector<double> OffsetsAndCounts(absl::Span<const Range> tensors) {
+    std::vector<double> numbers;
+    for (const Range& tensor : tensors) {
+      numbers.push_back(static_cast<double>(tensor.offset));
+      numbers.push_back(static_cast<double>(tensor.count));
+    }
+    return numbers;
+  }
+
+  const std::string encode_and_subtract_;
+  const std::string add_decoded_tensors_;
+};
+
 absl::StatusOr<Device*> TheTorchDevice() {
   static auto* const device = new TorchDevice;
   return device;
@@ -165,7 +206,9 @@ std::unique_ptr<CompressorKernels> TorchKernelsOf(const PluginRef& compressor) {
   std::string config;
   const bool is_known = google::protobuf::util::MessageToJsonString(compressor, &config).ok() &&
                         torch.run(("knows " + config).c_str(), {}, {}) != 0;
-  return is_known ? std::make_unique<TorchKernels>(config) : nullptr;
+  if (!is_known) return nullptr;
+  if (compressor.name() == "one_bit") return std::make_unique<OneBitTorchKernels>(config);
+  return std::make_unique<TorchKernels>(config);
 }
 
 }  // namespace starling

@@ -101,6 +101,7 @@ release_test(
     srcs = GPUS,
     data = [
         "gpus.py",
+        "sync_counts.py",
         "//tools/referee:files",
     ],
 )

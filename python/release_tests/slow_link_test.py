@@ -6,6 +6,7 @@ import itertools
 import math
 import unittest
 import warnings
+from unittest import mock
 
 import apis
 import starling
@@ -14,6 +15,7 @@ import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
 from apis import APIS, adamw, told
 from fake_times import pretend
+from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from torch import nn
 from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
 from torch.distributed.device_mesh import init_device_mesh
@@ -155,6 +157,66 @@ class RuleTest(unittest.TestCase):
                 loop.optimizer.step()
                 loop.optimizer.zero_grad()
         self.assertTrue(flat(loop.model).isfinite().all())
+
+    @on(2)
+    def test_workers_of_which_only_one_has_sgd_keep_one_outer_model(self):
+        model = matrix(columns=1024)
+        inner = [adamw, sgd][dist.get_rank()](model)
+        loop = apis.wrap("DataParallel", model, inner, "slow_link", set=every(8))
+        start = flat(model)
+        fit(*loop[:2], range(40))
+        with loop.api.averaged(exact=False) as outer:
+            assert_same(outer, mean(flat(outer)), 0)
+            self.assertGreater((flat(outer) - start).abs().max(), 0.1)
+
+
+class FinalAverageTest(unittest.TestCase):
+    @staticmethod
+    def trained(settings=None, columns=1024):
+        pretend(exchange_steps=2)
+        model = matrix(torch.float32, columns)
+        loop = apis.wrap("DataParallel", model, adamw(model), "auto", set=settings)
+        fit(*loop[:2], range(11))
+        return loop
+
+    @on(3)
+    def test_it_sends_few_bits_and_gives_all_workers_nearly_the_exact_average(self):
+        loop = self.trained()
+        exact = mean(flat(loop.model))
+        with loop.api.averaged(exact=False) as outer:
+            distance = (flat(outer) - exact).norm()
+        with loop.api.averaged(exact=True) as average:
+            assert_same(average, exact, 1e-7)
+        real = ProcessGroupCommunicator.sum
+        with mock.patch.object(
+            ProcessGroupCommunicator, "sum", autospec=True, side_effect=real
+        ) as sums:
+            loop.api.average()
+        bits = sum(8 * call.args[1].nbytes for call in sums.call_args_list) / exact.numel()
+        self.assertLess(bits, 7)
+        self.assertLess((flat(loop.model) - exact).norm(), 0.3 * distance)
+        gathered = [torch.empty_like(exact) for _ in range(3)]
+        dist.all_gather(gathered, flat(loop.model))
+        self.assertTrue(all(one.equal(gathered[0]) for one in gathered))
+
+    @on(2)
+    def test_it_is_exact_on_request_and_for_loaded_weights_and_tiny_models(self):
+        def load_at_one_worker(loop):
+            if dist.get_rank() == 1:
+                loop.model.load_state_dict({k: 2 * v for k, v in loop.model.state_dict().items()})
+
+        for loop, prepare, options in [
+            (self.trained(), None, {"exact": True}),
+            (self.trained({"exact_average": True}), None, {}),
+            (self.trained(EARLIER), None, {}),
+            (self.trained(columns=32), None, {}),
+            (self.trained(), load_at_one_worker, {}),
+        ]:
+            if prepare:
+                prepare(loop)
+            exact = mean(flat(loop.model))
+            loop.api.average(**options)
+            assert_same(loop.model, exact, 1e-7)
 
 
 class WeightsTest(unittest.TestCase):

@@ -41,6 +41,7 @@ SCALER_ATTRIBUTES = (
     "found_inf",
 )  # what GradScaler sets on an optimizer during its step()
 IGNORED_BY_DDP = "_ddp_params_and_buffers_to_ignore"
+ALL_GATHER_INTO_TENSOR = "_allgather_base"  # a method of ProcessGroup
 
 _CHECKPOINT = "torch.distributed.checkpoint"
 _JOIN_PLANS = "create_default_global_save_plan"
@@ -55,6 +56,7 @@ _MISPLACES = f"{_CHECKPOINT} may mix up the workers' states"
 _NEEDS = [
     ("torch:Tensor", "_version _indices _values", _FAILS),
     ("torch:_C", "_current_autograd_node", "reentrant checkpointing reduces gradients too early"),
+    ("torch:", "_foreach_add_ _foreach_copy_ _foreach_div_ _foreach_sub_ _foreach_zero_", _FAILS),
     ("torch:_C", "_storage_Use_Count", "the weights may be held twice"),
     ("torch._dynamo:OptimizedModule.__init__", "_orig_mod", "compiled models cannot resume"),
     ("torch.amp:GradScaler.step", "_step_supports_amp_scaling", "an overflow stops the training"),
@@ -64,7 +66,7 @@ _NEEDS = [
         "GradScaler's gradients stay scaled",
     ),
     ("torch.autograd:Variable._execution_engine", "queue_callback", _FAILS),
-    ("torch.distributed:ProcessGroup", "_get_backend", _FAILS),
+    ("torch.distributed:ProcessGroup", f"_get_backend {ALL_GATHER_INTO_TENSOR}", _FAILS),
     ("torch.distributed:ProcessGroup", "_get_sequence_number_for_group", "collectives go unseen"),
     ("torch.distributed:ProcessGroup", "bound_device_id", "process_group= will fail"),
     ("torch.distributed:distributed_c10d", "_process_group_name", "process_group= will fail"),
@@ -620,3 +622,14 @@ def edit_save_plans(
     if join is not None:
         planner_class.create_local_plan = create_and_edit
         setattr(module, _JOIN_PLANS, lambda all_plans, *a, **k: join(edit_all(all_plans), *a, **k))
+
+
+def for_each(operation: str, *operands: list[Any]) -> None:
+    """Applies an in-place operation to lists of tensors, on a GPU in few launches."""
+    getattr(torch, f"_foreach_{operation}")(*operands)
+
+
+def on_gpu_out_of_memory(observer: Callable[..., None]) -> None:
+    """Has CUDA's allocator call `observer` before it raises, if this build of torch can."""
+    if attach := getattr(torch._C, "_cuda_attach_out_of_memory_observer", None):
+        attach(observer)

@@ -13,6 +13,7 @@
 #include <limits>
 #include <memory>
 
+#include "comm/chunkwise_compressor.h"
 #include "comm/compressor.h"
 #include "comm/compressors/codes.h"
 #include "comm/compressors/messages.h"
@@ -27,7 +28,7 @@ namespace {
 
 using built_in::OneBitConfig;
 
-class OneBit final : public Compressor {
+class OneBit final : public Compressor, public ChunkwiseCompressor {
  public:
   static absl::StatusOr<std::unique_ptr<Compressor>> Create(const OneBitConfig& config,
                                                             const Context&) {
@@ -49,7 +50,7 @@ class OneBit final : public Compressor {
     uint8_t* to = message.as<uint8_t>().data();
     for (int64_t begin = 0; begin < values.count; begin += chunk_) {
       const int64_t count = std::min(chunk_, values.count - begin);
-      encode(values.Slice(begin, count), centred.buffer().Slice(0, count), to);
+      encode(values.Slice(begin, count), centred.buffer().Slice(0, count), to, {}, {});
       to += ChunkBytes(count, values.type);
     }
   }
@@ -57,24 +58,43 @@ class OneBit final : public Compressor {
   absl::Status AddDecoded(const TensorInfo& tensor, absl::Span<const Source> messages, uint64_t,
                           Buffer out) const override {
     RETURN_IF_ERROR(CheckLengths("one_bit", tensor, messages, Bytes(tensor, out.type)));
-    const auto add = out.type == DType::kF32 ? AddChunk<float> : AddChunk<double>;
     int64_t offset = 0;
     for (int64_t begin = 0; begin < out.count; begin += chunk_) {
       const Buffer part = out.Slice(begin, std::min(chunk_, out.count - begin));
       for (const Source& message : messages) {
         const uint8_t* const from = static_cast<const uint8_t*>(message.values.data) + offset;
-        if (!add(from, message.weight, part)) return DamagedMessage("one_bit", tensor);
+        if (!AddDecodedChunk(from, message.weight, part, {})) {
+          return DamagedMessage("one_bit", tensor);
+        }
       }
       offset += ChunkBytes(part.count, out.type);
     }
     return absl::OkStatus();
   }
 
- private:
-  static int64_t ChunkBytes(int64_t count, DType type) {
+  int64_t chunk() const override { return chunk_; }
+
+  int64_t ChunkBytes(int64_t count, DType type) const override {
     return int64_t{2} * SizeOf(type) + PackedBytes(count, 1);
   }
 
+  // Each of the three loops fetches some of the upcoming chunks.
+  void EncodeAndSubtract(Buffer values, Buffer scratch, uint8_t* message,
+                         UpcomingChunks upcoming) const override {
+    const size_t first = (upcoming.size() + 1) / 3;
+    const size_t second = (upcoming.size() + 2) / 3;
+    const auto encode = values.type == DType::kF32 ? EncodeChunk<float> : EncodeChunk<double>;
+    encode(values, scratch, message, upcoming.first(first), upcoming.subspan(first, second));
+    AddDecodedChunk(message, -1, values, upcoming.subspan(first + second));
+  }
+
+  bool AddDecodedChunk(const uint8_t* message, double weight, Buffer out,
+                       UpcomingChunks upcoming) const override {
+    const auto add = out.type == DType::kF32 ? AddChunk<float> : AddChunk<double>;
+    return add(message, weight, out, upcoming);
+  }
+
+ private:
   static int64_t CountOnes(const uint8_t* bytes, int64_t count) {
     size_t ones = 0;
     int64_t at = 0;
@@ -87,12 +107,13 @@ class OneBit final : public Compressor {
   }
 
   template <typename T>
-  static void EncodeChunk(Buffer values, Buffer centred, uint8_t* to) {
+  static void EncodeChunk(Buffer values, Buffer centred, uint8_t* to, UpcomingChunks during_mean,
+                          UpcomingChunks during_signs) {
     std::array<T, 2> means;
     uint8_t* const bits = to + sizeof(means);
-    const double mean = SubtractMean(values, centred);
+    const double mean = SubtractMean(values, centred, during_mean);
     // The distances from the mean have the same sum on both sides.
-    const double distances = TakeSigns(centred, bits) / 2;
+    const double distances = TakeSigns(centred, bits, during_signs) / 2;
     const int64_t below = CountOnes(bits, PackedBytes(values.count, 1));
     const int64_t above = values.count - below;
     means[0] = static_cast<T>(mean + distances / std::max(static_cast<double>(above), 1.0));
@@ -104,13 +125,13 @@ class OneBit final : public Compressor {
   }
 
   template <typename T>
-  static bool AddChunk(const uint8_t* from, double weight, Buffer out) {
+  static bool AddChunk(const uint8_t* from, double weight, Buffer out, UpcomingChunks upcoming) {
     std::array<T, 2> means;
     std::memcpy(means.data(), from, sizeof(means));
     const bool are_ordered = means[0] >= means[1] && means[1] >= std::numeric_limits<T>::lowest();
     if (!are_ordered) return false;  // This also refuses NaN.
     const T factor = static_cast<T>(weight);
-    AddByBit(from + sizeof(means), factor * means[0], factor * means[1], out);
+    AddByBit(from + sizeof(means), factor * means[0], factor * means[1], out, upcoming);
     return true;
   }
 

@@ -21,6 +21,8 @@ plugin_library(
         "norm_weight.cc",
         "norm_weight.h",
         "outer_step.h",
+        "outer_vectors.cc",
+        "outer_vectors.h",
         "overlapped.cc",
         "overlapped_factors.cc",
         "overlapped_factors.h",
@@ -31,6 +33,10 @@ plugin_library(
         "screening.cc",
         "streamed_pieces.cc",
         "streamed_pieces.h",
+        "sweep_kernel.cc",
+        "sweep_kernel.h",
+        "sweep_plan.cc",
+        "sweep_plan.h",
         "weight_rounding.cc",
         "weight_rounding.h",
     ],
@@ -50,6 +56,7 @@ plugin_library(
     ],
     deps = [
         ":overlapped_cc_proto",
+        "//comm:chunkwise_compressor",
         "//comm:communicator",
         "//core:buffer",
         "//core:layout",
@@ -61,6 +68,8 @@ plugin_library(
         "//core/device:extensions",
         "//core/device:host_detour",
         "//core/ops",
+        "//core/ops:host_threads",
+        "//core/ops:vector",
         "//optim:algorithm_base",
         "//optim:exact_average",
         "//optim:fragment_schedule",
@@ -112,4 +121,21 @@ starling_test(
 starling_test(
     name = "screening_test",
     deps = [":diloco", "//core:status", "//optim/testing:algorithm_testing"],
+)
+
+starling_test(
+    name = "outer_vectors_test",
+    deps = [
+        ":diloco",
+        "//comm:compressor",
+        "//comm/compressors/sign",
+        "//core:create_from_text",
+        "//core:status",
+        "//core/ops:host_threads",
+        "//core/random",
+        "//optim:engine",
+        "//optim:stream_control",
+        "//optim/optimizers/adam",
+        "//optim/testing:algorithm_testing",
+    ],
 )

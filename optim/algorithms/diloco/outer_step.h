@@ -11,10 +11,15 @@
 #ifndef OPTIM_ALGORITHMS_DILOCO_OUTER_STEP_H_
 #define OPTIM_ALGORITHMS_DILOCO_OUTER_STEP_H_
 
+#include <cstdint>
+#include <cstring>
+#include <vector>
+
 #include "absl/status/status.h"
 #include "core/buffer.h"
 #include "core/device/arena.h"
 #include "core/device/device.h"
+#include "core/device/extensions.h"
 #include "core/layout.h"
 #include "core/ops/ops.h"
 #include "core/state.h"
@@ -46,6 +51,13 @@ class OuterStep {
   Place place() const { return place_; }
   bool is_apart() const { return is_apart_; }  // from x
 
+  // A caller that moves a and b elsewhere says so afterwards, and gives the place of x.
+  std::vector<Arena*> vectors() { return {&anchor_, &momentum_}; }
+  void NoteMove(Place of_x) {
+    place_ = anchor_.buffer().place;
+    is_apart_ = place_ != of_x;
+  }
+
   // Copies between x and the outer step's vectors.
   absl::Status Move(Buffer from, Buffer to) const {
     ops::Copy(from, to);
@@ -75,11 +87,31 @@ class OuterStep {
 
   // Returns a checksum of a, or 0 in most rounds, because it reads a whole model.
   double Checksum(int64_t round) const {
-    if (round % 64 != 1 || place_ != Place::kHost) return 0;
+    if (!HasChecksum(round) || place_ != Place::kHost) return 0;
     const Buffer a = anchor_.buffer();
     return static_cast<double>(
         1 +
         (DigestBytes({static_cast<const char*>(a.data), static_cast<size_t>(a.bytes())}) >> 12));
+  }
+
+  // Returns another checksum, which a script's GPU can compute too: the sum of a's 64-bit words.
+  double PortableChecksum(int64_t round) const {
+    if (!HasChecksum(round)) return 0;
+    const Buffer a = anchor_.buffer();
+    uint64_t sum = 0;
+    if (place_ == Place::kHost) {
+      for (int64_t at = 0; at + 8 <= a.bytes(); at += 8) {
+        uint64_t word = 0;
+        std::memcpy(&word, static_cast<const char*>(a.data) + at, sizeof(word));
+        sum += word;
+      }
+    } else if (auto* const device = DeviceAs<RunsNamedRules>(); device && a.data != nullptr) {
+      device->RunRule({"sum_words", {}}, {a, {&sum, 1, DType::kI64}});
+    } else {
+      return 0;
+    }
+    constexpr uint64_t kModulus = (uint64_t{1} << 52) - 47;  // A double holds each remainder.
+    return static_cast<double>(1 + sum % kModulus);
   }
 
   // Returns b, which is empty without momentum.
@@ -112,6 +144,8 @@ class OuterStep {
   }
 
  private:
+  static bool HasChecksum(int64_t round) { return round % 64 == 1; }
+
   const double eta_, mu_;
   const bool nesterov_;
   bool is_apart_ = false;

@@ -27,8 +27,6 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "core/device/arena.h"
-#include "core/ops/ops.h"
 #include "core/registry.h"
 #include "core/state.h"
 #include "core/status.h"
@@ -36,13 +34,12 @@
 #include "optim/algorithm_base.h"
 #include "optim/algorithms/diloco/fragment_tokens.h"
 #include "optim/algorithms/diloco/growth_watch.h"
-#include "optim/algorithms/diloco/outer_step.h"
+#include "optim/algorithms/diloco/outer_vectors.h"
 #include "optim/algorithms/diloco/overlapped.pb.h"
 #include "optim/algorithms/diloco/overlapped_factors.h"
 #include "optim/algorithms/diloco/row_weights.h"
 #include "optim/algorithms/diloco/screening.h"
 #include "optim/algorithms/diloco/streamed_pieces.h"
-#include "optim/algorithms/diloco/weight_rounding.h"
 #include "optim/exact_average.h"
 #include "optim/row_squares.h"
 #include "optim/stream_control.h"
@@ -60,7 +57,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
   }
 
   explicit OverlappedDiloco(const OverlappedDilocoConfig& config)
-      : config_(config), outer_(config) {
+      : config_(config), vectors_(config) {
     timetable_.fragments = std::max(config.fragments(), 1);
     timetable_.delay = config.delay();
   }
@@ -88,19 +85,16 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
     RETURN_IF_ERROR(CheckDelay(worker.mixing.every_steps));
     timetable_.interval = worker.mixing.every_steps;
-    RETURN_IF_ERROR(outer_.Start(x, worker.mixing));
-    ASSIGN_OR_RETURN(start_, MakeArena(x.count, x.type, outer_.place()));
-    RETURN_IF_ERROR(outer_.Move(x, start_.buffer()));
-    RETURN_IF_ERROR(rounding_.Start(*worker.layout, stored_types_, outer_.place()));
     pieces_ = StreamedPieces(worker, static_cast<int>(timetable_.fragments));
-    // With a compressor, only messages stay in flight.
-    const int64_t scratch = worker.mixing.compressor == nullptr ? x.count : pieces_.largest();
-    ASSIGN_OR_RETURN(scratch_, MakeArena(scratch, x.type, outer_.place()));
+    RETURN_IF_ERROR(vectors_.Start(worker, &pieces_, x, stored_types_));
     Worker by_piece = worker;
     by_piece.layout = &pieces_.layout();
-    if (outer_.is_apart()) by_piece.place = Place::kHost;
+    if (vectors_.outer_step().is_apart()) by_piece.place = Place::kHost;
+    by_piece.is_live |= sends_from_host_;  // It then makes no room for messages yet.
     ASSIGN_OR_RETURN(average_, ExactAverage::Create(by_piece, x.type));
-    if (config_.row_weights() && !inner_is_sgd_) row_weights_.emplace(&pieces_.layout());
+    may_move_state_ = sends_from_host_ && average_->KeepMessagesOnHost();
+    vectors_.UseAverage(average_.get());
+    if (config_.row_weights()) row_weights_.emplace(&pieces_.layout());
     members_.resize(worker.count);
     std::iota(members_.begin(), members_.end(), 0);
     x_ = x;
@@ -128,7 +122,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     }
     RETURN_IF_ERROR(Quiesce());
     for (int64_t fragment = unapplied_.first; fragment < unapplied_.end; ++fragment) {
-      if (!turn.Contains(fragment)) RETURN_IF_ERROR(ApplyMean(fragment));
+      if (!turn.Contains(fragment)) RETURN_IF_ERROR(vectors_.ApplyMean({fragment, fragment + 1}));
     }
     if (streams()) unapplied_ = turn;
     return turn.empty() ? absl::OkStatus() : Send(info, turn);
@@ -142,9 +136,8 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     if (empty_sum_ != nullptr) RETURN_IF_ERROR(std::exchange(empty_sum_, nullptr)->Wait());
     has_weight_ = false;
     for (const int piece : pieces_.Of(unapplied_)) {
-      RETURN_IF_ERROR(average_->End(piece));
+      RETURN_IF_ERROR(vectors_.ReceiveMean(piece, idle_factor_, scales_.momentum));
       has_weight_ = average_->counted_any(piece);
-      if (has_weight_) TakeOuterStep(piece);
     }
     if (has_weight_) ReportSharesOfTokens();
     const bool is_shown = worker().on_outer_step && (has_weight_ || shows_every_turn());
@@ -162,9 +155,9 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
 
   absl::Status VisitState(StateVisitor* visitor) override {
     RETURN_IF_ERROR(VisitShared(visitor));
-    RETURN_IF_ERROR(visitor->Visit("interval_start", start_.buffer()));
+    RETURN_IF_ERROR(visitor->Visit("interval_start", vectors_.start()));
     if (streams()) RETURN_IF_ERROR(tokens_.VisitState(visitor));
-    if (row_weights_) RETURN_IF_ERROR(row_weights_->VisitState(visitor));
+    if (weights_rows()) RETURN_IF_ERROR(row_weights_->VisitState(visitor));
     return average_->VisitState(visitor);
   }
 
@@ -194,17 +187,24 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
   void SetLrScale(double scale) override { scales_.lr = scale; }
 
   Range RowsToMeasure(int64_t step) const override {
-    if (!MeasuresRowsIn(step)) return {};
+    if (!weights_rows() || !ExchangesRowsIn(step)) return {};
     return pieces_.Hull({streams() ? timetable_.TurnIn(step) : Turn{0, 1}});
   }
   void SetRowSquares(std::vector<float> squares) override { given_squares_ = std::move(squares); }
+
+  void SetSendsFromHost() override { sends_from_host_ = true; }
+  absl::Status MoveState(Place place) override {
+    if (may_move_state_) return vectors_.MoveTo(place);
+    return absl::FailedPreconditionError("the outer state of this method cannot move");
+  }
+  Place state_place() const override { return vectors_.place(); }
 
   std::string TakeWarning() override { return std::exchange(warning_, ""); }
 
   CatchUp* catch_up() override { return this; }
 
   absl::Status VisitShared(StateVisitor* visitor) override {
-    RETURN_IF_ERROR(outer_.VisitState(visitor));
+    RETURN_IF_ERROR(vectors_.VisitShared(visitor));
     return VisitCounters(visitor);
   }
 
@@ -215,11 +215,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     return VisitOuterStep(/*repeats=*/true, visitor);
   }
 
-  absl::Status SetOut() override {
-    ops::Copy(outer_.anchor({0, x_.count}), start_.buffer());
-    rounding_.Round({0, x_.count}, start_.buffer());
-    return outer_.Move(start_.buffer(), x_);
-  }
+  absl::Status SetOut() override { return vectors_.ResetToAnchor(); }
 
  private:
   static constexpr double kOneWorker = 1 << 10;  // in effective_workers_
@@ -238,16 +234,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
   // A joiner needs these counters also after a turn without an outer step.
   bool shows_every_turn() const { return streams() || config_.scale_inner_lr(); }
 
-  const Range& range(int piece) const { return pieces_.range(piece); }
-  Buffer Part(Buffer vector, int piece) const {
-    return vector.Slice(range(piece).offset, range(piece).count);
-  }
-
-  // Holds a piece of D_i, and later of the mean. With a compressor all pieces share it.
-  Buffer Scratch(int piece) const {
-    if (worker().mixing.compressor == nullptr) return Part(scratch_.buffer(), piece);
-    return scratch_.buffer().Slice(0, range(piece).count);
-  }
+  bool weights_rows() const { return row_weights_ && !inner_is_sgd_; }
 
   absl::Status CheckDelay(int64_t interval) const {
     if (config_.delay() < interval || (streams() && config_.delay() == interval)) {
@@ -286,36 +273,10 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
 
   // Steps without momentum leave b alone, so it must not outlast them.
   void ClearMomentumIfItEnds(double earlier_momentum) {
-    if (earlier_momentum != 0 && scales_.momentum == 0) outer_.Stop();
+    if (earlier_momentum != 0 && scales_.momentum == 0) vectors_.ClearMomentum();
   }
-
-  // Replaces a piece of s_i by s_i - x_i, and returns it.
-  absl::StatusOr<Buffer> SubtractXFromStart(int piece) {
-    const Buffer start = Part(start_.buffer(), piece);
-    Buffer x = Part(x_, piece);
-    if (outer_.is_apart()) {
-      RETURN_IF_ERROR(outer_.Move(x, Scratch(piece)));
-      x = Scratch(piece);
-    }
-    ops::WeightedSum({{1, start}, {-1, x}}, start);
-    return start;
-  }
-
-  absl::Status ApplyMean(int64_t fragment) {
-    for (const int piece : pieces_.Of({fragment, fragment + 1})) {
-      const Buffer anchor = outer_.anchor(range(piece));
-      const Buffer x = Scratch(piece);
-      ASSIGN_OR_RETURN(const Buffer start, SubtractXFromStart(piece));
-      ops::WeightedSum({{1, anchor}, {-1, start}}, x);
-      if (rounding_.rounds_any()) {  // s_i - x_i must stay what the local steps have made it.
-        rounding_.Round(range(piece), x);
-        ops::Add(x, start);
-      } else {
-        ops::Copy(anchor, start);
-      }
-      RETURN_IF_ERROR(outer_.Move(x, Part(x_, piece)));
-    }
-    return absl::OkStatus();
+  void SetMomentum(double momentum) {
+    ClearMomentumIfItEnds(std::exchange(scales_.momentum, momentum));
   }
 
   absl::Status Send(const StepInfo& info, const Turn& turn) {
@@ -323,34 +284,51 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
         streams() ? timetable_.interval : std::max<int64_t>(info.step - last_mixing_step_, 1);
     const int64_t round = streams() ? info.step : info.round;
     const OverlapFactors factors = FactorsFor(config_, SettingFor(interval));
-    const Scales earlier = std::exchange(scales_, {factors.lr_scale, factors.momentum});
-    ClearMomentumIfItEnds(earlier.momentum);
+    const bool weighs = info.tokens || config_.has_reject_above();
+    const bool agrees_on_momentum = weighs && config_.scale_inner_lr();
+    scales_.lr = factors.lr_scale;
+    if (!agrees_on_momentum) SetMomentum(factors.momentum);
     last_mixing_step_ = info.step;
 
-    for (const int piece : pieces_.Of(turn)) {
-      ASSIGN_OR_RETURN(const Buffer progress, SubtractXFromStart(piece));
-      if (factors.progress_scale != 1) ops::Scale(factors.progress_scale, progress);
-    }
-    WatchGrowth(turn, interval);
-    ASSIGN_OR_RETURN(const bool undoes_momentum, UndoesMomentum(turn));
+    const bool has_errors = worker().mixing.compressor != nullptr;
+    const bool may_undo = config_.scale_inner_lr() && factors.momentum != 0 && has_errors;
+    OuterVectors::Progress progress{factors.progress_scale};
+    if (weighs || growth_.is_sampling()) progress.dots = OuterVectors::Dots::kNorm;
+    if (may_undo) progress.dots = OuterVectors::Dots::kWithMomentum;
+    OuterVectors::Restart restart{round, factors.own_share};
     // A mean often lies halfway between two 16-bit values, where the least residual moves a weight.
-    const bool forgets_errors = undoes_momentum || (info.lr == 0 && rounding_.rounds_any());
-    if (info.tokens || config_.has_reject_above()) {
-      RETURN_IF_ERROR(BeginWeighing(info, turn, round));
+    restart.forgets_errors = info.lr == 0 && vectors_.rounds_any();
+    if (weights_rows()) restart.row_weights = &*row_weights_;
+    TokenCount trained;
+    if (weighs) {
+      trained = tokens_.Take(turn, {info.tokens.value_or(0), static_cast<double>(trained_steps_)});
+      SetOwnWeight(trained.steps > 0);
     }
-    if (MeasuresRowsIn(info.step)) RETURN_IF_ERROR(BeginRowSquares(turn, round));
 
-    for (const int piece : pieces_.Of(turn)) {
-      const Buffer start = Part(start_.buffer(), piece);
-      const Buffer d = Scratch(piece);
-      ops::Copy(start, d);
-      ops::WeightedSum({{1, outer_.anchor(range(piece))}, {-factors.own_share, d}}, start);
-      rounding_.Round(range(piece), start);
-      RETURN_IF_ERROR(outer_.Move(start, Part(x_, piece)));
-      if (row_weights_) RETURN_IF_ERROR(row_weights_->Apply(piece, d));
-      if (forgets_errors) average_->ForgetErrorsOf(piece);
-      RETURN_IF_ERROR(average_->Begin(round, piece, d));
+    // One sweep is enough unless the dots decide the message. A rejection discards its results.
+    const bool is_chunkwise = average_->chunkwise() != nullptr;
+    const bool is_one_sweep = is_chunkwise && !may_undo && !config_.has_reject_above();
+    if (is_chunkwise) RETURN_IF_ERROR(average_->ReserveMessages());
+    ASSIGN_OR_RETURN(const ProgressDots dots,
+                     is_one_sweep ? vectors_.TakeProgressAndRestart(turn, progress, restart)
+                                  : vectors_.TakeProgress(turn, progress));
+    WatchGrowth(turn, interval, dots.dd);
+    if (may_undo) {
+      ASSIGN_OR_RETURN(const bool undoes_momentum, UndoesMomentum(dots));
+      restart.forgets_errors |= undoes_momentum;
     }
+    if (weighs) {
+      ASSIGN_OR_RETURN(Contribution own, OwnContribution(info, turn, trained, dots.dd));
+      if (agrees_on_momentum) own.momentum = factors.momentum;
+      ASSIGN_OR_RETURN(const bool is_rejected, BeginWeighing(round, own));
+      if (is_rejected) RETURN_IF_ERROR(DiscardLocalState(turn, is_one_sweep));
+    }
+    // A worker with SGD takes part only where the others may have another optimizer.
+    if (ExchangesRowsIn(info.step) && (weights_rows() || info.tokens)) {
+      RETURN_IF_ERROR(BeginRowSquares(turn, round));
+    }
+    if (!is_one_sweep) RETURN_IF_ERROR(vectors_.RestartInterval(turn, restart));
+    if (is_chunkwise) RETURN_IF_ERROR(average_->BeginEncoded(round, pieces_.Of(turn)));
     is_in_flight_ = true;
     // All shards of a site commit together, also one that has nothing in this turn.
     if (pieces_.Of(turn).empty() && !screen_ && worker().is_live && members_.size() > 1) {
@@ -359,14 +337,11 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     return absl::OkStatus();
   }
 
-  // Expects D_i in start_, as the next two do.
-  void WatchGrowth(const Turn& turn, int64_t interval) {
+  void WatchGrowth(const Turn& turn, int64_t interval, double squares) {
     if (worker().dry_run) return;
-    if (growth_.is_sampling()) growth_.Add(pieces_.Dot(turn, start_.buffer(), start_.buffer()));
+    if (growth_.is_sampling()) growth_.Add(squares);
     if (turn.end < timetable_.fragments) return;
-    const Buffer anchor = outer_.anchor({0, x_.count});
-    const auto norm_of_weights = [anchor] { return std::sqrt(ops::Dot(anchor, anchor)); };
-    if (!growth_.EndInterval(interval, norm_of_weights)) return;
+    if (!growth_.EndInterval(interval, [this] { return vectors_.NormOfAnchor(); })) return;
     warning_ = kGrowthWarning;
     const bool has_loop = worker().outcome != nullptr;  // which takes the warning
     if (!has_loop && worker().id == members_[0]) LOG(WARNING) << warning_;
@@ -374,37 +349,31 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
 
   // Returns whether the local steps have taken back much of the last outer steps. They have then
   // made up for the errors of compression too, and error feedback would correct those twice.
-  absl::StatusOr<bool> UndoesMomentum(const Turn& turn) {
+  absl::StatusOr<bool> UndoesMomentum(ProgressDots dots) {
     constexpr double kLeastCosine = -1.0 / 3;
-    const bool has_errors = worker().mixing.compressor != nullptr;
-    if (!config_.scale_inner_lr() || scales_.momentum == 0 || !has_errors) return false;
-    const Buffer d = start_.buffer();
-    const Buffer b = outer_.momentum();
-    double products[] = {pieces_.Dot(turn, d, b), pieces_.Dot(turn, d, d), pieces_.Dot(turn, b, b)};
     // Pipeline stages must treat a tensor that they share alike.
     const bool is_stage = worker().layout->inputs > 0 || worker().layout->outputs > 0;
     if (is_stage && worker().sum_over_shards) {
-      for (double& product : products) RETURN_IF_ERROR(worker().sum_over_shards(&product, nullptr));
-    }
-    return products[0] < kLeastCosine * std::sqrt(products[1] * products[2]);
-  }
-
-  // The norm is added up by tensor, so that no bit depends on buckets.
-  absl::StatusOr<Contribution> OwnContribution(const StepInfo& info, const Turn& turn) {
-    TokenCount trained =
-        tokens_.Take(turn, {info.tokens.value_or(0), static_cast<double>(trained_steps_)});
-    double squares = 0;
-    for (const int piece : pieces_.Of(turn)) {
-      for (const TensorInfo& tensor : TensorsIn(pieces_.layout(), range(piece))) {
-        const Buffer d = start_.buffer().Slice(tensor.offset, tensor.count);
-        squares += ops::Dot(d, d);
+      for (double* const dot : {&dots.db, &dots.dd, &dots.bb}) {
+        RETURN_IF_ERROR(worker().sum_over_shards(dot, nullptr));
       }
     }
+    return dots.db < kLeastCosine * std::sqrt(dots.dd * dots.bb);
+  }
+
+  // Sites with scale_inner_lr may differ in where they keep the anchor.
+  double ChecksumOfAnchor(int64_t round) const {
+    const OuterStep& outer = vectors_.outer_step();
+    return config_.scale_inner_lr() ? outer.PortableChecksum(round) : outer.Checksum(round);
+  }
+
+  absl::StatusOr<Contribution> OwnContribution(const StepInfo& info, const Turn& turn,
+                                               TokenCount trained, double squares) {
     if (worker().sum_over_shards) {
       RETURN_IF_ERROR(worker().sum_over_shards(&squares, info.tokens ? &trained.tokens : nullptr));
     }
     Contribution own;
-    own.anchor = worker().is_live && turn.first == 0 ? outer_.Checksum(info.round) : 0;
+    own.anchor = worker().is_live && turn.first == 0 ? ChecksumOfAnchor(info.round) : 0;
     own.steps = trained.steps;
     if (trained.steps > 0) {
       own.tokens = trained.tokens / own.steps;
@@ -413,19 +382,22 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     return own;
   }
 
-  // Gathered messages are weighted by their receivers, so no worker has to wait for the weights.
-  absl::Status BeginWeighing(const StepInfo& info, const Turn& turn, int64_t round) {
-    ASSIGN_OR_RETURN(const Contribution own, OwnContribution(info, turn));
+  // Until the weights are known, all that matters is whether this worker sends.
+  void SetOwnWeight(bool sends) {
+    average_->SetWeights(std::vector<double>(worker().count, sends ? 1 : 0));
+  }
+
+  // Returns whether this worker is rejected. Gathered messages are weighted by their receivers, so
+  // no worker has to wait for the weights.
+  absl::StatusOr<bool> BeginWeighing(int64_t round, const Contribution& own) {
     RETURN_IF_ERROR(screen_.emplace().Begin(worker(), members_, /*stream=*/2, round, own));
     const Compressor* const compressor = worker().mixing.compressor;
-    bool is_rejected = !std::isfinite(own.norm);
     if (compressor == nullptr || compressor->summable() || config_.has_reject_above()) {
-      ASSIGN_OR_RETURN(is_rejected, EndWeighing());
-    } else {
-      const bool sends = !is_rejected && own.steps > 0;
-      average_->SetWeights(std::vector<double>(worker().count, sends ? 1 : 0));
+      return EndWeighing();
     }
-    return is_rejected ? DiscardLocalState(turn) : absl::OkStatus();
+    if (std::isfinite(own.norm)) return false;
+    SetOwnWeight(false);
+    return true;
   }
 
   // Returns whether this worker is rejected.
@@ -435,6 +407,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     average_->SetWeights(screened.weights);
     weights_by_rank_ = screened.weights;
     steps_by_rank_ = screened.steps;
+    if (screened.momentum >= 0) SetMomentum(screened.momentum);
     double weights = 0;
     double tokens = 0;
     double most_tokens = 0;
@@ -456,25 +429,26 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
 
   // What has spoiled D_i has spoiled the other fragments, the inner optimizer and the error
   // feedback as well.
-  absl::Status DiscardLocalState(const Turn& turn) {
-    if (streams()) RETURN_IF_ERROR(SetOut());
-    for (const int piece : pieces_.Of(turn)) ops::Zero(Part(start_.buffer(), piece));
+  absl::Status DiscardLocalState(const Turn& turn, bool has_restarted) {
+    if (streams() || has_restarted) RETURN_IF_ERROR(SetOut());
+    if (!has_restarted) vectors_.DiscardProgress(turn);
     average_->ForgetErrors();
     if (worker().outcome != nullptr) ++worker().outcome->rejections;
     return worker().optimizer->Start(*worker().layout, x_.type, x_.place);
   }
 
-  bool MeasuresRowsIn(int64_t step) const {
+  bool ExchangesRowsIn(int64_t step) const {
     const int64_t intervals = (kStepsPerRowSquares + timetable_.interval - 1) / timetable_.interval;
     return row_weights_ && step / timetable_.interval % intervals == 0;
   }
 
   absl::Status BeginRowSquares(const Turn& turn, int64_t round) {
+    if (inner_is_sgd_) return row_weights_->Begin(worker(), members_, round, pieces_.Of(turn), {});
     if (!given_squares_) {
       given_squares_.emplace();
       for (const int piece : pieces_.Of(turn)) {
-        RETURN_IF_ERROR(AppendRowSquares(worker().optimizer, *worker().layout, g_, range(piece),
-                                         &*given_squares_));
+        RETURN_IF_ERROR(AppendRowSquares(worker().optimizer, *worker().layout, g_,
+                                         pieces_.range(piece), &*given_squares_));
       }
     }
     const std::vector<float> squares = *std::exchange(given_squares_, std::nullopt);
@@ -488,10 +462,6 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     for (const int rank : members_) shares[rank] *= steps_by_rank_[rank];
     const double total = std::accumulate(shares.begin(), shares.end(), 0.0);
     for (double& share : shares) share /= total;
-  }
-
-  void TakeOuterStep(int piece) {
-    outer_.Take(range(piece), Scratch(piece), idle_factor_, scales_.momentum);
   }
 
   // All are shown as integers, which a loop treats as counters and not as parameters.
@@ -523,27 +493,24 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     }
     if (has_step == 0) return absl::OkStatus();
     for (const int piece : pieces_.Of(unapplied_)) {
-      RETURN_IF_ERROR(average_->VisitMean(piece, Scratch(piece), repeats, visitor));
-      if (repeats) TakeOuterStep(piece);
+      RETURN_IF_ERROR(vectors_.VisitMean(piece, idle_factor_, scales_.momentum, repeats, visitor));
     }
     return absl::OkStatus();
   }
 
   const OverlappedDilocoConfig config_;
   Timetable timetable_;
-  OuterStep outer_;
   StreamedPieces pieces_;
-  WeightRounding rounding_;
+  OuterVectors vectors_;
   Buffer x_;
   Buffer g_;
-  Arena start_;  // s_i, and D_i for a moment in each mixing
-  Arena scratch_;
   std::unique_ptr<ExactAverage> average_;
   std::optional<RowWeights> row_weights_;
   FragmentTokens tokens_;
   GrowthWatch growth_;
   std::string warning_;
   std::vector<int> members_;
+  bool may_move_state_ = false;
   Scales scales_;
   Turn unapplied_;  // the last turn, while x lacks its mean; without fragments always the model
   int64_t last_mixing_step_ = -1;
@@ -552,6 +519,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
   // A plan or a loop sets these.
   bool inner_is_sgd_ = false;
   bool weights_are_edited_ = false;
+  bool sends_from_host_ = false;
   std::vector<DType> stored_types_;
   std::optional<bool> applies_mean_;
   int64_t trained_steps_ = 1;

@@ -7,6 +7,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "core/device/extensions.h"
+#include "core/ops/ops.h"
 #include "core/status.h"
 #include "optim/row_squares.h"
 
@@ -36,12 +37,19 @@ double RootOf(uint8_t code) {
   return kQuarterPowers[code % 4] * static_cast<double>(uint64_t{1} << (code / 4));
 }
 
+// `values` begin `skipped` elements into the row of the first weight.
 template <typename T>
-void MultiplyRows(absl::Span<const float> weights, absl::Span<T> values) {
-  const size_t columns = values.size() / weights.size();
-  for (size_t row = 0; row < weights.size(); ++row) {
-    const T weight = weights[row];
-    for (T& value : values.subspan(row * columns, columns)) value *= weight;
+void MultiplyRows(const float* weights, int64_t columns, int64_t skipped, Buffer values) {
+  constexpr int64_t kLeastForVectors = 32;
+  const absl::Span<T> elements = values.as<T>();
+  for (int64_t at = 0; at < values.count; skipped = 0, ++weights) {
+    const int64_t count = std::min(columns - skipped, values.count - at);
+    if (count >= kLeastForVectors) {
+      ops::Scale(*weights, values.Slice(at, count));
+    } else {
+      for (T& value : elements.subspan(at, count)) value *= *weights;
+    }
+    at += count;
   }
 }
 
@@ -55,6 +63,11 @@ RowWeights::RowWeights(const Layout* layout) : layout_(*layout) {
   }
   first_row_.push_back(rows);
   weights_.assign(rows, 1);
+  rows = 0;
+  for (const TensorInfo& tensor : layout_.tensors) {
+    first_row_of_tensor_.push_back(rows);
+    rows += RowsOf(tensor);
+  }
 }
 
 absl::Span<float> RowWeights::WeightsOf(int piece) {
@@ -62,19 +75,22 @@ absl::Span<float> RowWeights::WeightsOf(int piece) {
   return absl::MakeSpan(weights_).subspan(first, first_row_[piece + 1] - first);
 }
 
-void RowWeights::MultiplyOnHost(int piece, Buffer values) {
+void RowWeights::ApplyTo(int tensor, const Range& range, Buffer values) const {
+  if (range.count == 0) return;
+  const TensorInfo& info = layout_.tensors[tensor];
+  const int64_t columns = info.count / RowsOf(info);
+  const int64_t first = range.offset - info.offset;
+  const float* const weights = &weights_[first_row_of_tensor_[tensor] + first / columns];
+  const auto multiply = values.type == DType::kF64 ? MultiplyRows<double> : MultiplyRows<float>;
+  multiply(weights, columns, first % columns, values);
+}
+
+void RowWeights::MultiplyOnHost(int piece, Buffer values) const {
   const Range& range = layout_.buckets[piece];
-  absl::Span<const float> remaining = WeightsOf(piece);
   for (const TensorInfo& tensor : TensorsIn(layout_, range)) {
-    if (tensor.count == 0) continue;
-    const absl::Span<const float> weights = remaining.first(RowsOf(tensor));
-    remaining.remove_prefix(weights.size());
+    const auto number = static_cast<int>(&tensor - layout_.tensors.data());
     const Buffer rows = values.Slice(tensor.offset - range.offset, tensor.count);
-    if (rows.type == DType::kF64) {
-      MultiplyRows(weights, rows.as<double>());
-    } else {
-      MultiplyRows(weights, rows.as<float>());
-    }
+    ApplyTo(number, {tensor.offset, tensor.count}, rows);
   }
 }
 
@@ -103,7 +119,7 @@ absl::Status RowWeights::Begin(const Worker& worker, absl::Span<const int> membe
                                absl::Span<const int> pieces, absl::Span<const float> squares) {
   size_t rows = 0;
   for (const int piece : pieces) rows += WeightsOf(piece).size();
-  if (squares.size() != rows) {
+  if (!squares.empty() && squares.size() != rows) {
     return absl::InternalError(absl::StrCat(squares.size(), " row squares for ", rows, " rows"));
   }
   if (rows == 0) return absl::OkStatus();

@@ -34,8 +34,11 @@ class RowWeights {
   // Multiplies `values`, the elements of `piece`, by the weights of their rows.
   absl::Status Apply(int piece, Buffer values);
 
-  // Begins to exchange the `squares` of the rows of `pieces`. One that is not a number is unknown.
-  // All `members` call it together.
+  // Does so on the host for the elements `range` of one tensor. Any threads may call it at once.
+  void ApplyTo(int tensor, const Range& range, Buffer values) const;
+
+  // Begins to exchange the `squares` of the rows of `pieces`. One that is not a number is unknown,
+  // and all are if there are none. All `members` call it together.
   absl::Status Begin(const Worker& worker, absl::Span<const int> members, int64_t round,
                      absl::Span<const int> pieces, absl::Span<const float> squares);
 
@@ -46,11 +49,12 @@ class RowWeights {
 
  private:
   absl::Span<float> WeightsOf(int piece);
-  void MultiplyOnHost(int piece, Buffer values);
+  void MultiplyOnHost(int piece, Buffer values) const;
 
   const Layout& layout_;
   std::vector<int64_t> first_row_;  // by piece, and last the number of rows
-  std::vector<float> weights_;      // by row
+  std::vector<int64_t> first_row_of_tensor_;
+  std::vector<float> weights_;  // by row
   HostDetour detour_;
 
   // These belong to the exchange in flight.

@@ -41,6 +41,7 @@ absl::Status PendingScreen::Begin(const Worker& worker, absl::Span<const int> me
   all_.clear();
   int64_t fields = own.anchor < 0 ? 2 : 3;
   if (own.steps >= 0) fields = 4;
+  if (own.momentum >= 0) fields = 5;
   std::vector<Buffer> parts;
   for (const int rank : members) {
     all_[rank] = own;
@@ -90,6 +91,8 @@ absl::StatusOr<Screened> PendingScreen::End(const Worker& worker, const Screenin
   for (double& weight : screened.weights) weight = weight > 0 ? weight * count / total : 0;
   screened.steps.resize(worker.count);
   for (const auto& [rank, one] : all) screened.steps[rank] = one.steps;
+  screened.momentum = own_.momentum;
+  for (const auto& [rank, one] : all) screened.momentum = std::min(screened.momentum, one.momentum);
   return screened;
 }
 

@@ -21,9 +21,10 @@ namespace starling {
 struct Contribution {
   double tokens = 0;
   double norm = 0;
-  // The last two are not sent if they are -1, which then holds for all workers.
-  double anchor = -1;  // a checksum, or 0 if this round has none
-  double steps = -1;   // in which it has trained; `tokens` are then those of one step
+  // The last three are not sent if they are -1, which then holds for all workers.
+  double anchor = -1;    // a checksum, or 0 if this round has none
+  double steps = -1;     // in which it has trained; `tokens` are then those of one step
+  double momentum = -1;  // the largest outer momentum that suits its inner optimizer
 };
 
 struct Screening {
@@ -35,6 +36,7 @@ struct Screened {
   std::vector<double> weights;     // by rank; those that are not 0 have the mean 1
   bool is_rejected = false;        // this worker
   std::vector<double> steps = {};  // by rank, as in Contribution
+  double momentum = -1;            // the least of all
 };
 
 // An exchange of contributions that is in flight, and holds up no worker until its result is

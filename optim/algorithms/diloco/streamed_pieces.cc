@@ -4,7 +4,6 @@
 #include <numeric>
 #include <utility>
 
-#include "core/ops/ops.h"
 #include "optim/algorithms/diloco/fragments.h"
 
 namespace starling {
@@ -69,20 +68,6 @@ Range StreamedPieces::Hull(absl::Span<const Turn> turns) const {
     }
   }
   return begin < end ? Range{begin, end - begin} : Range();
-}
-
-// Adjacent pieces are taken together, because on a GPU each product makes the host wait.
-double StreamedPieces::Dot(const Turn& turn, Buffer x, Buffer y) const {
-  const absl::Span<const int> pieces = Of(turn);
-  double sum = 0;
-  for (size_t i = 0; i < pieces.size();) {
-    Range run = range(pieces[i]);
-    for (++i; i < pieces.size() && pieces[i] == pieces[i - 1] + 1; ++i) {
-      run.count += range(pieces[i]).count;
-    }
-    sum += ops::Dot(x.Slice(run.offset, run.count), y.Slice(run.offset, run.count));
-  }
-  return sum;
 }
 
 }  // namespace starling

@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "absl/types/span.h"
-#include "core/buffer.h"
 #include "core/layout.h"
 #include "optim/timetable.h"
 #include "optim/worker.h"
@@ -29,9 +28,6 @@ class StreamedPieces {
 
   // Returns the least range that holds the pieces of all `turns`.
   Range Hull(absl::Span<const Turn> turns) const;
-
-  // Returns the dot product of two whole vectors over the pieces of `turn`.
-  double Dot(const Turn& turn, Buffer x, Buffer y) const;
 
  private:
   Layout layout_;

@@ -2,21 +2,21 @@
 
 #include <algorithm>
 
+#include "absl/algorithm/container.h"
 #include "core/device/arena.h"
 #include "core/ops/ops.h"
 #include "core/status.h"
-#include "optim/exact_average.h"
 
 namespace starling {
 namespace {
 
-constexpr int64_t kElementsOnDevice = 1 << 23;  // that one pair of kernels rounds
+// So many elements are rounded at a time.
+constexpr int64_t kElementsOnDevice = 1 << 23;
+constexpr int64_t kElementsOnHost = 1 << 11;
 
 }  // namespace
 
-absl::Status WeightRounding::Start(const Layout& layout, absl::Span<const DType> types,
-                                   Place place) {
-  runs_.clear();
+WeightRounding::WeightRounding(const Layout& layout, absl::Span<const DType> types) {
   for (size_t t = 0; t < layout.tensors.size() && !types.empty(); ++t) {
     const TensorInfo& tensor = layout.tensors[t];
     const DType type = types[tensor.number];
@@ -28,19 +28,30 @@ absl::Status WeightRounding::Start(const Layout& layout, absl::Span<const DType>
       runs_.push_back({tensor.offset, end, type});
     }
   }
-  if (runs_.empty()) return absl::OkStatus();
-  const int64_t most = place == Place::kHost ? ExactAverage::kCachedElements : kElementsOnDevice;
-  ASSIGN_OR_RETURN(scratch_, MakeArena(std::min(most, layout.size), DType::kBF16, place));
+}
+
+absl::Status WeightRounding::Prepare(Place place) {
+  if (runs_.empty() || place != Place::kDevice) return absl::OkStatus();
+  const int64_t count = std::min(kElementsOnDevice, runs_.back().end);
+  ASSIGN_OR_RETURN(device_scratch_, MakeArena(count, DType::kBF16, place));
   return absl::OkStatus();
 }
 
 void WeightRounding::Round(const Range& range, Buffer values) const {
-  for (const Run& run : runs_) {
-    const int64_t end = std::min(run.end, range.offset + range.count);
-    for (int64_t at = std::max(run.begin, range.offset); at < end; at += scratch_.count()) {
-      const Buffer wide = values.Slice(at - range.offset, std::min(scratch_.count(), end - at));
-      Buffer narrow = scratch_.buffer().Slice(0, wide.count);
-      narrow.type = run.type;
+  if (values.place == Place::kVirtual) return;
+  alignas(64) uint16_t on_host[kElementsOnHost];
+  const Buffer scratch = values.place == Place::kHost
+                             ? Buffer{on_host, kElementsOnHost, DType::kBF16}
+                             : device_scratch_.buffer();
+  const auto lies_before = [&](const Run& run) { return run.end <= range.offset; };
+  const int64_t end_of_range = range.offset + range.count;
+  auto run = absl::c_partition_point(runs_, lies_before);
+  for (; run != runs_.end() && run->begin < end_of_range; ++run) {
+    const int64_t end = std::min(run->end, end_of_range);
+    for (int64_t at = std::max(run->begin, range.offset); at < end; at += scratch.count) {
+      const Buffer wide = values.Slice(at - range.offset, std::min(scratch.count, end - at));
+      Buffer narrow = scratch.Slice(0, wide.count);
+      narrow.type = run->type;
       ops::Convert(wide, narrow);
       ops::Convert(narrow, wide);
     }

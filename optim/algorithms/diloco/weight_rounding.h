@@ -15,12 +15,17 @@ namespace starling {
 // Knows which elements of a layout are stored in 16 bits.
 class WeightRounding {
  public:
+  WeightRounding() = default;
+
   // `types` are by TensorInfo::number, or empty if no tensor has 16 bits.
-  absl::Status Start(const Layout& layout, absl::Span<const DType> types, Place place);
+  WeightRounding(const Layout& layout, absl::Span<const DType> types);
+
+  // Says once where the values lie.
+  absl::Status Prepare(Place place);
 
   bool rounds_any() const { return !runs_.empty(); }
 
-  // Rounds `values`, which are the elements `range`.
+  // Rounds `values`, which are the elements `range`. On the host, any threads may call it at once.
   void Round(const Range& range, Buffer values) const;
 
  private:
@@ -32,7 +37,7 @@ class WeightRounding {
   };
 
   std::vector<Run> runs_;
-  Arena scratch_;
+  Arena device_scratch_;
 };
 
 }  // namespace starling

@@ -22,6 +22,7 @@ import torch.distributed as dist
 from torch import nn
 
 from starling import _engine
+from starling._cli import _sync_estimate
 from starling._errors import ConfigError, Error
 from starling._gpu import _peaks
 from starling._loop._optimizer import Optimizer
@@ -230,12 +231,21 @@ def _check_methods(
         log(f"{recipe:28} {_table_row(result, ddp_seconds)}")
 
 
+def _has_passed(report: _Report) -> bool:
+    if "predictions" in report:
+        return bool(report["predictions"])
+    statuses = {result["status"] for result in report["methods"].values()}
+    return "ok" in statuses and "differs" not in statuses
+
+
 def main(arguments: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="starling doctor --gpu", description=__doc__)
     parser.add_argument("--gpu", nargs="?", help=argparse.SUPPRESS)
     parser.add_argument("--out", type=Path, default="starling-gpu-report.json", help="the report")
     parser.add_argument("--method", action="append", help="a recipe to try, in place of all")
+    _sync_estimate.add_flags(parser)
     options = parser.parse_args(arguments)
+    predicts = _sync_estimate.is_requested(parser, options)
     recipes = [name for name in _engine.recipes() if name.startswith("methods/")]
     if unknown := set(options.method or ()) - set(recipes):
         parser.error(f"{min(unknown)} is no method recipe, such as methods/diloco")
@@ -253,22 +263,30 @@ def main(arguments: list[str]) -> int:
     # The warnings are about convergence, on a model that is not the user's.
     warnings.simplefilter("ignore")
     is_single_process = "RANK" not in os.environ
+    if predicts and not is_single_process:
+        parser.error("a prediction needs one process; give the GPUs of a site as --site_gpus")
     try:
         backend = dist.Backend.default_device_backend_map[device.type]
         if is_single_process:
             dist.init_process_group(backend, store=dist.HashStore(), rank=0, world_size=1)
         else:
             dist.init_process_group(backend)
-        _check_methods(report, options.method or recipes, device, log)
+        if predicts:
+            report["machine"] = _machine(device)
+            report["predictions"] = _sync_estimate.predict(options, device, log)
+        else:
+            _check_methods(report, options.method or recipes, device, log)
     except Exception:  # The processes may be out of step, so the rest cannot be tried.
         report["error"] = traceback.format_exc()
         print(report["error"], file=sys.stderr)
     else:
-        statuses = {result["status"] for result in report["methods"].values()}
-        report["passed"] = "ok" in statuses and "differs" not in statuses
+        report["passed"] = _has_passed(report)
         dist.destroy_process_group()
+    if predicts and report["passed"]:
+        log(None)
+        return 0
     log(f"\n{'Passed' if report['passed'] else 'FAILED'}. Attach {options.out} to a bug report.")
-    if is_single_process:
+    if is_single_process and not predicts:
         log("One process exchanges nothing. With several GPUs, run")
         log("  torchrun --nproc_per_node=gpu -m starling doctor --gpu")
     return 0 if report["passed"] else 1

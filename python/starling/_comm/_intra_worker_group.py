@@ -10,6 +10,7 @@ from typing import TypeVar
 import torch
 import torch.distributed as dist
 
+from starling import _torch_internals
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import RunError
 from starling._gpu import _device
@@ -129,6 +130,14 @@ class IntraWorkerGroup:
             self._call("broadcast", [staged.view(-1).view(torch.uint8)], options)
             if staged is not piece and self.rank != source:
                 piece.copy_(staged)
+
+    def all_gather_rows(self, matrix: torch.Tensor) -> None:
+        """Fills each row of a matrix on `device` from the process of that rank."""
+        rows = matrix.view(torch.uint8)
+        if self.device == _HOST:
+            self._call("allgather", [list(rows)], [rows[self.rank].clone()])
+        else:
+            self._call(_torch_internals.ALL_GATHER_INTO_TENSOR, rows.view(-1), rows[self.rank])
 
     def _all_gather(self, tensor: torch.Tensor) -> list[torch.Tensor]:
         parts = [torch.empty_like(tensor) for _ in range(self.count)]

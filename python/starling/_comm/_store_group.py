@@ -95,6 +95,10 @@ class StoreIntraWorkerGroup(IntraWorkerGroup):
             else:
                 piece.copy_(_from_bytes(self._exchange(b"")[source], piece))
 
+    def all_gather_rows(self, matrix: torch.Tensor) -> None:
+        for source, row in enumerate(matrix):
+            self.broadcast(row, source)
+
     def _all_gather(self, tensor: torch.Tensor) -> list[torch.Tensor]:
         return [_from_bytes(values, tensor) for values in self._exchange(_to_bytes(tensor))]
 

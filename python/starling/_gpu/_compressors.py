@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 import torch
 
-from starling._gpu import _philox
+from starling._gpu import _one_bit, _philox
 from starling._gpu._packing import from_bytes, pack, packed_bytes, scalar, to_bytes, unpack
 from starling._gpu._philox import Stream
 from starling._gpu._pieces import pieces
@@ -44,6 +44,11 @@ class Compressor(abc.ABC):
 
     @abc.abstractmethod
     def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None: ...
+
+
+def wide_slab() -> int:
+    """Returns the entries of a slab that spans tensors. Its operations have few temporaries."""
+    return 2 * _SLAB
 
 
 def _kept_count(fraction: float, count: int) -> int:
@@ -108,36 +113,24 @@ class OneBit(Compressor):
     """One bit for each entry, which chooses between the means of its chunk's two sides."""
 
     def __init__(self, config: dict[str, Any]) -> None:
-        self._chunk = config["chunk"]
+        self.chunk = config["chunk"]
 
     def encode(self, values: torch.Tensor, rows: int, streams: Streams) -> torch.Tensor:
         parts = []
-        for chunks in _slabs(values, self._chunk):
-            length = chunks.shape[2]
-            mean = chunks.sum(2, keepdim=True, dtype=torch.float64) / length
-            centred = chunks - mean.to(chunks.dtype)
-            is_below = centred < 0
-            below = is_below.sum(2, keepdim=True, dtype=torch.int32)
-            distances = centred.abs_().sum(2, keepdim=True, dtype=torch.float64) / 2
-            upper = mean + distances / (length - below).clamp_(min=1)
-            lower = mean - distances / below.clamp(min=1)
-            means = torch.cat([upper, lower], 2).to(chunks.dtype)
-            means = _infinite_unless(means.isfinite().all(2, keepdim=True), means)
-            bits = pack(is_below.view(torch.uint8), 1)
-            parts.append(torch.cat([to_bytes(means), bits], 2).flatten(1))
+        for chunks in _slabs(values, self.chunk):
+            means, is_below = _one_bit.encode_rows(chunks, chunks.shape[2])
+            parts.append(_one_bit.to_message(means, is_below).flatten(1))
         return torch.cat(parts, 1)
 
     def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None:
         head = 2 * out.element_size()
         begin = 0
-        for chunks in _slabs(out, self._chunk):
+        for chunks in _slabs(out, self.chunk):
             _, count, length = chunks.shape
             end = begin + count * (head + packed_bytes(length, 1))
             for weight, message in terms:
                 data = message[:, begin:end].unflatten(1, (count, -1))
-                means = from_bytes(data[..., :head], out.dtype) * weight
-                is_below = unpack(data[..., head:], 1, length).bool()
-                chunks += torch.where(is_below, means[..., 1:], means[..., :1])
+                chunks += _one_bit.decode_rows(data, weight, length, out.dtype)
             begin = end
 
 
@@ -465,11 +458,29 @@ def of_config(text: str) -> Compressor | None:
         return None
 
 
+def _run_across_tensors(
+    operation: str, chunk: int, numbers: list[float], vector: torch.Tensor, *messages: torch.Tensor
+) -> None:
+    """`numbers` are the offset and the size of each tensor, and then any weights."""
+    weights = numbers[len(numbers) - len(messages) :] if operation == "add_decoded_tensors" else []
+    places = [*map(int, numbers[: len(numbers) - len(weights)])]
+    tensors = tuple(zip(places[::2], places[1::2], strict=True))
+    if operation == "encode_and_subtract":
+        _one_bit.encode_and_subtract(tensors, vector, messages[0], chunk, wide_slab())
+    else:
+        terms = list(zip(weights, messages, strict=True))
+        _one_bit.add_decoded(tensors, terms, vector, chunk, wide_slab())
+
+
 def run(operation: str, config: str, numbers: list[float], tensors: list[torch.Tensor]) -> float:
     """Runs an operation of TorchKernels in python/loop/torch_device.cc."""
     compressor = of_config(config)
     if compressor is None or operation == "knows":
         return float(compressor is not None)
+    if operation in ("encode_and_subtract", "add_decoded_tensors"):
+        assert isinstance(compressor, OneBit)
+        _run_across_tensors(operation, compressor.chunk, numbers, *tensors)
+        return 0.0
     rows, low, high = map(int, numbers[:3])
     first, *others = (tensor[None] for tensor in tensors)
     if operation == "encode":

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 import torch
 
 from starling._errors import ConfigError, RunError
-from starling._gpu import _compressors, _update_rules
+from starling._gpu import _batches, _compressors, _update_rules
 
 # Address, number of elements, and their type.
 Buffer = tuple[int, int, str]
@@ -199,7 +199,32 @@ def _weighted_sum(weights: list[float], out: torch.Tensor, *sources: torch.Tenso
         first = torch.add(first, values, alpha=weight, out=out)
 
 
+def _add_in_place_as_on_cpu(
+    weights: list[float], out: torch.Tensor, *sources: torch.Tensor
+) -> bool:
+    """Returns False unless it can do without a temporary.
+
+    A fused multiplication by 1 or -1 rounds as a separate one does.
+    """
+    if len(sources) > 2 or out.element_size() < 4 or any(one.dtype != out.dtype for one in sources):
+        return False
+    terms = sorted(
+        zip(weights, sources, strict=True),
+        key=lambda term: (term[1].data_ptr() != out.data_ptr(), abs(term[0]) == 1),
+    )
+    (weight, first), *others = terms
+    if any(abs(other) != 1 or values.data_ptr() == out.data_ptr() for other, values in others):
+        return False
+    if weight != 1 or not others:
+        first = torch.mul(first, weight, out=out)
+    for sign, values in others:
+        torch.add(first, values, alpha=sign, out=out)
+    return True
+
+
 def _weighted_sum_as_on_cpu(weights: list[float], *tensors: torch.Tensor) -> None:
+    if _add_in_place_as_on_cpu(weights, *tensors):
+        return
     # The CPU adds in this order, and fuses no multiplication into an addition.
     wide = torch.promote_types(tensors[0].dtype, torch.float32)
     for out, first, *others in _chunks(*tensors):
@@ -211,6 +236,25 @@ def _weighted_sum_as_on_cpu(weights: list[float], *tensors: torch.Tensor) -> Non
 
 def _dot(_: list[float], x: torch.Tensor, y: torch.Tensor) -> float:
     return float(sum(a.double().dot(b.double()) for a, b in _chunks(x, y)))
+
+
+def _add_dots(_: list[float], sums: torch.Tensor, *vectors: torch.Tensor) -> None:
+    """Adds d.d to the first sum. With a second vector b, it adds d.b and b.b to the next two."""
+    products = []
+    for parts in _chunks(*vectors):
+        wide = [part.double() for part in parts]
+        products += [x.dot(y) for x, y in itertools.combinations_with_replacement(wide, 2)]
+    count = 2 * len(vectors) - 1
+    sums[:count] += torch.stack(products).view(-1, count).sum(0)
+
+
+def _sum_words(_: list[float], x: torch.Tensor, total: torch.Tensor) -> None:
+    total.copy_(x.view(torch.int64).sum(0, keepdim=True))  # It wraps around.
+
+
+def _await_stream(_: list[float]) -> None:
+    if _gpu is not None and (own := stream(_gpu)) is not None:
+        own.synchronize()
 
 
 def _squared_distance(_: list[float], x: torch.Tensor, y: torch.Tensor) -> float:
@@ -246,10 +290,7 @@ def _matrix_product(
 def _multiply_rows(tensors: list[float], weights: torch.Tensor, values: torch.Tensor) -> None:
     """`tensors` has the offset, the rows and the elements of each tensor in `values`."""
     offsets, rows, counts = ([int(number) for number in tensors[i::3]] for i in range(3))
-    by_tensor = weights.to(values.device).split(rows)
-    for offset, count, of_rows in zip(offsets, counts, by_tensor, strict=True):
-        if count:
-            values[offset : offset + count].view(len(of_rows), -1).mul_(of_rows[:, None])
+    _batches.multiply_rows([*zip(offsets, rows, counts, strict=True)], weights, values, _CHUNK)
 
 
 _OPERATIONS: dict[str, Callable[..., object]] = {
@@ -261,6 +302,9 @@ _OPERATIONS: dict[str, Callable[..., object]] = {
     "matrix_product": _matrix_product,
     "weighted_sum": _weighted_sum,
     "dot": _dot,
+    "add_dots": _add_dots,
+    "sum_words": _sum_words,
+    "await_stream": _await_stream,
     "squared_distance": _squared_distance,
     "sums_of_squares": _sums_of_squares,
     "scale_to_norm": _scale_to_norm,
@@ -279,6 +323,10 @@ def _run_on_parts(
             operand = operand.view(scattered.dtype)
         return operand.split([*map(len, scattered.tensors)])
 
+    if name == "convert":
+        sources, targets = map(split, operands)
+        _batches.copy_all(targets, sources)
+        return
     for tensors in zip(*map(split, operands), strict=True):
         _OPERATIONS[name](numbers, *tensors)
 

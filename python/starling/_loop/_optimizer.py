@@ -62,8 +62,9 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
             which may die, return and join. The loop must go over `steps`.
         run_name: The name of that run, equal at all sites. It tells a new run from a restart.
         offload: Keeps the outer step's anchor, momentum and error feedback in host memory, and
-            makes that step on the CPU. The GPU still compresses, unless `deterministic` is set. It
-            is the default with `site`.
+            makes that step on the CPU. The GPU still compresses, unless `deterministic` is set or
+            `overlapped_diloco` runs with `one_bit`. It is the default with `site`, except that
+            `method="auto"` then moves the state to a GPU that has room.
         lanes: Into how many parts a new run across sites cuts the model, if this site is its
             first. The default is its number of processes. With "whole", each process of DDP sends
             the whole model in place of its share, also with `group`.

@@ -275,17 +275,18 @@ class Training:
         if self._drift_check:
             self._drift_check.after_stop()
 
-    def average(self) -> None:
-        self._averager.average()
+    def average(self, exact: bool = False) -> None:
+        self._averager.average(accepts_few_bits=not exact)
         if self._drift_check:
             self._drift_check.after_average()
 
     @contextlib.contextmanager
     def averaged(self, exact: bool | None) -> Iterator[None]:
+        accepts_few_bits = exact is None
         if exact is None:
             iteration = self.stepper.current_iteration
             exact = not self.session.plan.asked.is_auto or iteration is None or iteration.is_last
-        with self._averager.averaged(exact):
+        with self._averager.averaged(exact, accepts_few_bits):
             if self._drift_check:
                 self._drift_check.after_average()
             yield

@@ -87,22 +87,27 @@ class TrainingMixin:
         Args:
             exact: With False, DiLoCo and local SGD give the model of their last outer step, for
                 which no weights are sent. Eager DiLoCo and NoLoCo have no such common model. The
-                default is True, except with `method="auto"` inside `steps` before its last
-                iteration.
+                default is True, except with `method="auto"`. There it is False inside `steps`
+                before its last iteration, and elsewhere gives the result of `average`.
         """
         with contextlib.ExitStack() as stack:
             for training in self._trainings.running():
                 stack.enter_context(training.averaged(exact))
             yield self._trainings.module
 
-    def average(self) -> None:
+    def average(self, *, exact: bool = False) -> None:
         """Replaces every worker's model by the average, as at the end of training.
 
         All processes call it. Until the next step, `averaged` then needs no other process. If it
         is called inside `averaged`, the workers keep the average after that block too.
+
+        Args:
+            exact: With `method="auto"`, the workers by default send their differences from the
+                outer model in about five bits. With True they send their whole weights, as they
+                do with any other method.
         """
         for training in self._trainings.running():
-            training.average()
+            training.average(exact)
 
     def profile(
         self,

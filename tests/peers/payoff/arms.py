@@ -1,4 +1,4 @@
-"""The ways to train that loss_over_time.py compares."""
+"""The ways to train that loss_over_time.py and real_run.py compare."""
 
 import dataclasses
 import os
@@ -37,7 +37,7 @@ class Arm:
 
     @property
     def uses_starling(self) -> bool:
-        return self.train is _with_auto
+        return self.family.startswith("auto")
 
     def run(self, training: TimedTraining) -> Trace:
         self.train(training)
@@ -48,9 +48,10 @@ def _alone(training: TimedTraining) -> None:
     training.loop(training.net, training.new_optimizer(), range(training.plan.steps))
 
 
-def _with_auto(training: TimedTraining) -> None:
+def _with_auto(training: TimedTraining, recipe: str = "methods/low_bandwidth") -> None:
+    """The default is the recipe of the manual's figure."""
     dist.init_process_group("gloo", store=dist.HashStore(), rank=0, world_size=1)
-    settings = {"min_workers": 2, "recipe": "methods/low_bandwidth"}  # that of the manual's figure
+    settings = {"min_workers": 2, "recipe": recipe}
     model = starling.DataParallel(
         training.net, method="auto", site=site_folder(training.site), set=settings
     )
@@ -140,6 +141,7 @@ def _torchft(label: str, is_streaming: bool, step_cost: float) -> Arm:
     return Arm(label, "torchft", train, step_cost=step_cost, period=_TORCHFT_INTERVAL)
 
 
+DEFAULT_AUTO = Arm("auto", "auto", partial(_with_auto, recipe="methods/slow_link"))
 ARMS = {
     "alone": Arm("one site alone", "alone", _alone, slowness=(1,)),
     "auto": Arm("auto, equal sites", "auto", _with_auto, step_cost=1.1),

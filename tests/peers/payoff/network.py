@@ -9,10 +9,13 @@ import sys
 from pathlib import Path
 from typing import NoReturn
 
+from tests.netcluster import wire
+
 INTERFACE = "wan"
 _CLONE_NEWNET = 0x40000000
 _CLONE_NEWUTS = 0x04000000
 _SKIPPED = 77
+_QUEUE_SECONDS = 0.25
 _libc = ctypes.CDLL(None)
 
 
@@ -87,3 +90,24 @@ class Network:
 
     def enter(self, site: int) -> None:
         _enter(self._namespaces[site])
+
+
+class DistantNetwork:
+    """Like Network, with a round trip. A thread of this process carries the frames."""
+
+    def __init__(self, sites: int, bytes_per_second: float, round_trip_seconds: float) -> None:
+        self._namespaces = []
+        ports = []
+        for site in range(sites):
+            self._namespaces.append(_enter_new_namespace())
+            ports.append(wire.open_port(INTERFACE))
+            _run(f"ip address add {address(site)}/24 dev {INTERFACE}")
+            _run(f"ip link set {INTERFACE} txqueuelen {wire.LONGEST_QUEUE} up")
+        link = wire.Link(round_trip_seconds / 2, 8 * bytes_per_second, queue=_QUEUE_SECONDS)
+        self._wire = wire.Wire(ports, link)
+
+    def enter(self, site: int) -> None:
+        _enter(self._namespaces[site])
+
+    def close(self) -> None:
+        self._wire.close()

@@ -23,8 +23,9 @@ class Plan(NamedTuple):
     steps: int
     lr: float
     seed: int
-    step_seconds: float
+    step_seconds: float  # 0 stretches no step
     start: Barrier
+    has_all_sources: bool = True
 
 
 @dataclasses.dataclass
@@ -69,7 +70,7 @@ class TimedTraining:
         plan = self.plan
         task = plan.task
         inputs, targets = task.train
-        indices = batches(task, plan.steps, plan.seed, self.site)
+        indices = batches(task, plan.steps, plan.seed, self.site, plan.has_all_sources)
         hidden_steps = 0.0
         for step in steps:
             if self._begin is None:
@@ -80,7 +81,7 @@ class TimedTraining:
             self._gpu.compute(1 - hidden_steps)
             before_backward = blocked_seconds()
             loss.backward()
-            if overlaps_backward:
+            if overlaps_backward and plan.step_seconds:
                 waited = blocked_seconds() - before_backward
                 hidden_steps = min(waited / plan.step_seconds, _BACKWARD_SHARE)
             optimizer.step()

@@ -3,15 +3,42 @@
 import json
 
 from starling import _engine
+from starling._loop.engine._auto_choice import COMPRESSION, Job
+from starling._loop.engine._session import Session
 from starling._loop.plan import _auto_request
-from starling._loop.plan._loop_plan import Plan
 
 _ABOUT_EQUAL = 0.05  # in goodput
-_LONG_INTERVAL = 16  # From here on, short runs keep clearly less of all-reduce's gain in loss.
 
 
-def describe(choice: _engine.IntervalChoice, members: list[int], plan: Plan) -> list[str]:
+def describe_speedup(job: Job) -> list[str]:
+    """Returns the sentences on what the job gains over its fastest worker, and what limits that."""
+    choice = job.choose()
+    limit = job.limit()
+    cause = f", limited by {limit}" if limit else ""
+    sentences = [
+        f"The expected speed-up over the fastest worker alone is {choice.speedup:.2f}{cause}."
+    ]
+    is_exact_as_good = choice.goodput_of_all_reduce >= choice.goodput - _ABOUT_EQUAL
+    if is_exact_as_good and choice.goodput_of_all_reduce > choice.goodput_of_fastest:
+        sentences.append(
+            f"Plain all-reduce would be about as fast, with a goodput of "
+            f'{choice.goodput_of_all_reduce:.2f}, and is exact: method="methods/allreduce".'
+        )
+    elif not job.pays():
+        what = "This setting does not pay" if job.interval else "No setting pays"
+        sentences.append(
+            f"{what}: that worker alone would reach the same loss about as soon, or sooner."
+        )
+    elif not job.does_further_worker_pay():
+        sentences.append("A further site will not pay.")
+    return sentences
+
+
+def describe(
+    job: Job, choice: _engine.IntervalChoice, members: list[int], session: Session
+) -> list[str]:
     """Returns the sentences of the message."""
+    plan = session.plan
     asked = plan.asked
     overrides = {**(asked.overrides or {}), _auto_request.INTERVAL: choice.interval}
     default_turns = min(plan.facts.fragments, choice.interval)
@@ -28,18 +55,7 @@ def describe(choice: _engine.IntervalChoice, members: list[int], plan: Plan) -> 
                 f"Site {member} is slower, so under auto it trains in {count} of every "
                 f"{_engine.IDLE_PERIOD} steps; idle_steps=False turns that off."
             )
-    best = max(choice.goodput, choice.goodput_of_all_reduce)
-    if best <= choice.goodput_of_fastest:
-        what = "This setting does not pay" if asked.sets_interval else "No setting pays"
-        sentences.append(f"{what}: the fastest worker alone would train more in the same time.")
-    elif choice.goodput_of_all_reduce >= choice.goodput - _ABOUT_EQUAL:
-        sentences.append(
-            f"Plain all-reduce would be about as fast, with a goodput of "
-            f'{choice.goodput_of_all_reduce:.2f}, and is exact: method="methods/allreduce".'
-        )
-    elif choice.interval > _LONG_INTERVAL and not asked.sets_interval:
-        sentences.append(
-            "So long an interval costs loss in a short run. Longer steps, as with gradient "
-            "accumulation, would shorten it, and on GPUs so may offload=False."
-        )
+    sentences += describe_speedup(job)
+    if job.limit() == COMPRESSION and plan.on_gpu and not session.is_state_on_gpu():
+        sentences.append("The outer state is in host memory; on the GPU it would take less time.")
     return sentences

@@ -3,6 +3,7 @@
 import contextlib
 import statistics
 import time
+import weakref
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -32,6 +33,26 @@ class _Probe(NamedTuple):
     work_ms: float  # the optimizer's update, encoding and decoding
     exchange_ms: float
     exchange_mb: float
+    turns: int  # of an interval; each has such an exchange
+
+
+class _Costs(NamedTuple):
+    """What one optimizer's exchanges take in an interval, apart from their latency."""
+
+    compression_ms: float
+    transfer_ms: float
+    exchange_mb: float
+
+
+class _Link:
+    """What the timers of one process share, as the optimizers of a model share its link."""
+
+    def __init__(self) -> None:
+        self.probing_ms = 0.0  # in all; it is no part of anybody's steps
+        self.timers: weakref.WeakSet[StepTimer] = weakref.WeakSet()
+
+
+_link = _Link()
 
 
 class StepTimer:
@@ -39,11 +60,12 @@ class StepTimer:
 
     def __init__(self, session: Session) -> None:
         self._session = session
-        self._last_end: float | None = None
+        self._last_end: float | None = None  # without the time of probes
         self._passes_ms: list[float] = []
         self._updates_ms: list[float] = []
         self._probes: list[_Probe] = []
-        self._turns = 1
+        self._first_steps: weakref.WeakKeyDictionary[StepTimer, int] = weakref.WeakKeyDictionary()
+        _link.timers.add(self)
 
     def _now_ms(self) -> float:
         # Only the script's stream, because an exchange may be in flight on another.
@@ -54,46 +76,58 @@ class StepTimer:
         return 1e3 * time.perf_counter()
 
     @contextlib.contextmanager
-    def end_of_step(self, has_trained: bool, probes: bool) -> Iterator[None]:
-        """Encloses the update and the mixing. All members give the same `probes`."""
+    def end_of_step(self, has_trained: bool, probed_turns: int) -> Iterator[None]:
+        """Encloses the update and the mixing. All members give the same `probed_turns`.
+
+        Unless that is 0, it probes the exchange, which is one of so many in an interval.
+        """
         begin = self._now_ms()
+        for timer in _link.timers:
+            self._first_steps.setdefault(timer, timer._steps())
         if has_trained and self._last_end is not None:
-            self._passes_ms.append(begin - self._last_end)
-        with self._probe() if probes else contextlib.nullcontext():
+            self._passes_ms.append(begin - _link.probing_ms - self._last_end)
+        with self._probe(probed_turns) if probed_turns else contextlib.nullcontext():
             yield
-        self._last_end = self._now_ms()
+        end = self._now_ms()
+        if probed_turns:
+            _link.probing_ms += end - begin - self._update_ms()
+        self._last_end = end - _link.probing_ms
         if has_trained and not self._session.engine.mixes():
-            self._updates_ms.append(self._last_end - begin)
+            self._updates_ms.append(end - begin)
+
+    def _steps(self) -> int:
+        return self._session.comm.progress.engine_steps if self._probes else 0
 
     def _barrier(self) -> float:
         self._session.comm.sum(torch.zeros(1, device="cpu"))
         return self._now_ms()
 
     @contextlib.contextmanager
-    def _probe(self) -> Iterator[None]:
+    def _probe(self, turns: int) -> Iterator[None]:
         session = self._session
-        session.quiesce()
+        session.await_exchange()
         all_arrived = self._barrier()
         begin = self._barrier()
         earlier_bytes = session.bytes_sent
         yield
         posted = self._now_ms()
         processor_seconds = time.thread_time()
-        session.quiesce()
-        decoding_ms = 1e3 * (time.thread_time() - processor_seconds)
-        exchange_ms = max(0, self._now_ms() - posted - decoding_ms)
-        sent_mb = (session.bytes_sent - earlier_bytes) / 1e6
-        self._probes.append(
-            _Probe(begin - all_arrived, posted - begin + decoding_ms, exchange_ms, sent_mb)
+        session.await_exchange()
+        on_host_ms = 1e3 * (time.thread_time() - processor_seconds)
+        arrived = 1e3 * time.perf_counter()
+        decoding_ms = on_host_ms + self._now_ms() - arrived
+        probe = _Probe(
+            latency_ms=begin - all_arrived,
+            work_ms=posted - begin + decoding_ms,
+            exchange_ms=max(0, arrived - posted - on_host_ms),
+            exchange_mb=(session.bytes_sent - earlier_bytes) / 1e6,
+            turns=turns,
         )
+        self._probes.append(probe)
 
-    def gather(self, may_idle: bool, total_steps: float, turns: int) -> dict[int, WorkerTimes]:
-        """Returns the times of each member that has not been lost. All members call it.
-
-        Each probe has exchanged the fragments of one of `turns` turns.
-        """
+    def gather(self, may_idle: bool, total_steps: float) -> dict[int, WorkerTimes]:
+        """Returns the times of each member that has not been lost. All members call it."""
         session = self._session
-        self._turns = turns
         own = self._of_worker(self._of_process(may_idle, total_steps))
         table = torch.zeros(session.facts.workers, 1 + len(own), dtype=torch.float64, device="cpu")
         table[session.plan.worker] = table.new_tensor([1, *own])
@@ -101,19 +135,46 @@ class StepTimer:
         rows = enumerate(table.tolist())
         return {worker: WorkerTimes(*times) for worker, (is_there, *times) in rows if is_there}
 
+    def _update_ms(self) -> float:
+        return statistics.median_low(self._updates_ms or [0])
+
+    def _best_probe(self) -> _Probe:
+        """Disturbances only ever lengthen a probe."""
+        turns = self._probes[-1].turns
+        alike = (probe for probe in self._probes if probe.turns == turns)
+        return _Probe(*map(min, zip(*alike, strict=True)))
+
+    def _costs(self, share: float = 1) -> _Costs:
+        best = self._best_probe()
+        turns = share * best.turns
+        return _Costs(
+            compression_ms=turns * max(0, best.work_ms - self._update_ms()),
+            transfer_ms=turns * max(0, best.exchange_ms - best.latency_ms),
+            exchange_mb=turns * best.exchange_mb,
+        )
+
+    def _costs_of_other_optimizers(self) -> Iterator[_Costs]:
+        """Counts those that have stepped during this measurement, by how often they have."""
+        own_steps = self._steps() - self._first_steps.get(self, 0)
+        for timer in _link.timers:
+            if timer._session is self._session or timer._session.has_ended:
+                continue
+            if (steps := timer._steps() - self._first_steps.get(timer, 0)) > 0:
+                yield timer._costs(min(1, (steps + 1) / max(own_steps, 1)))
+
     def _of_process(self, may_idle: bool, total_steps: float) -> WorkerTimes:
-        # Disturbances only ever lengthen a probe.
-        best = _Probe(*map(min, zip(*self._probes, strict=True)))
-        update_ms = statistics.median_low(self._updates_ms or [0])
+        best = self._best_probe()
+        update_ms = self._update_ms()
         step_ms = statistics.median_low(self._passes_ms) + update_ms if self._passes_ms else 0
-        transfer_ms = max(0, best.exchange_ms - best.latency_ms)
+        of_each = [self._costs(), *self._costs_of_other_optimizers()]
+        costs = _Costs(*map(sum, zip(*of_each, strict=True)))
         return WorkerTimes(
             step_ms=step_ms,
             shortest_step_ms=min(self._passes_ms, default=0) + update_ms,
-            compression_ms=self._turns * max(0, best.work_ms - update_ms),
+            compression_ms=costs.compression_ms,
             latency_ms=best.latency_ms,
-            exchange_ms=best.exchange_ms + (self._turns - 1) * transfer_ms,
-            exchange_mb=self._turns * best.exchange_mb,
+            exchange_ms=min(best.latency_ms, best.exchange_ms) + costs.transfer_ms,
+            exchange_mb=costs.exchange_mb,
             may_idle=float(may_idle),
             total_steps=total_steps,
         )

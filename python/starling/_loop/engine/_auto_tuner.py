@@ -13,14 +13,13 @@ from collections.abc import Iterator
 
 from starling import _engine
 from starling._loop.engine import _auto_report
+from starling._loop.engine._auto_choice import LONGEST_INTERVAL, Job
 from starling._loop.engine._auto_schedule import AutoSchedule, Choice, read_choices
 from starling._loop.engine._auto_timing import StepTimer, WorkerTimes
 from starling._loop.engine._session import Session
 from starling._loop.plan import _auto_request
 
 _MEASURED_STEPS = 8
-_LONGEST_INTERVAL = 500
-_FEWEST_MIXINGS = 4  # in a run whose length is known
 _DOWNLOAD_HEADROOM = 2  # Half of the link is left for the model of a site that joins.
 
 
@@ -98,7 +97,9 @@ class AutoTuner:
             is_last = mixes and step + 1 >= first + _MEASURED_STEPS
             # A probe gives up the overlap. Only new connections need several, to reach their rate.
             probes = is_last or (mixes and not self.schedule.measured_interval)
-            with self._timer.end_of_step(has_trained, probes):
+            choice = self.schedule.at(step)
+            turns = min(self._session.facts.fragments, choice.every_steps // choice.delay)
+            with self._timer.end_of_step(has_trained, turns if probes else 0):
                 yield
             if is_last:
                 self._choose(step + 1)
@@ -136,7 +137,7 @@ class AutoTuner:
         messages = len(members) - 1
         if learners:  # A donor forwards the messages of all members to each learner.
             messages = _DOWNLOAD_HEADROOM * (messages + learners * len(members))
-        needed = min(math.ceil(messages * schedule.message_steps), _LONGEST_INTERVAL)
+        needed = min(math.ceil(messages * schedule.message_steps), LONGEST_INTERVAL)
         interval = max(needed, schedule.measured_interval, self._session.facts.every_steps)
         delay = interval
         if schedule.measured_interval and schedule.measures_from is None and not learners:
@@ -147,14 +148,13 @@ class AutoTuner:
 
     def _choose(self, step: int) -> None:
         total = self._total if math.isfinite(self._total) else 0
-        probed = self.schedule.at(step - 1)
-        turns = min(self._session.facts.fragments, probed.every_steps // probed.delay)
-        times = self._timer.gather(self._may_idle, total, turns)
+        times = self._timer.gather(self._may_idle, total)
         # A member that has only idled or has just resumed has timed nothing, so the next mixing
         # tries again.
         if len(times) < 2 or not all(one.step_ms > 0 for one in times.values()):
             return
-        result = self._ask_runtime_model(list(times.values()))
+        job = self._describe_job(list(times.values()))
+        result = job.choose()
         trained = dict(zip(times, result.trained_steps, strict=True))
         by_worker = tuple(trained.get(one, _engine.IDLE_PERIOD) for one in range(max(times) + 1))
         any_idles = min(by_worker) < _engine.IDLE_PERIOD
@@ -163,22 +163,15 @@ class AutoTuner:
         fastest_ms = min(one.step_ms for one in times.values())
         message_steps = exchange_ms / (len(times) - 1) / fastest_ms
         self.schedule.end_measurement(result.interval, result.delay, message_steps)
-        self._report(result, list(times))
+        self._report(job, result, list(times))
 
-    def _ask_runtime_model(self, times: list[WorkerTimes]) -> _engine.IntervalChoice:
+    def _describe_job(self, times: list[WorkerTimes]) -> Job:
         session = self._session
         worst = WorkerTimes(*map(max, zip(*times, strict=True)))
-        shortest = 1
-        longest = _LONGEST_INTERVAL
-        if session.plan.asked.sets_interval:
-            shortest = session.facts.every_steps
-            longest = shortest
-        elif worst.total_steps:
-            longest = min(longest, max(1, int(worst.total_steps) // _FEWEST_MIXINGS))
         latency_ms = min(worst.exchange_ms, *(one.latency_ms for one in times))
         fastest_ms = min(one.step_ms for one in times)
         tensors = session.parameters.of_worker
-        return _engine.choose_interval(
+        return Job(
             step_ms=[one.step_ms for one in times],
             # A few steps of varying length must not make an equal site idle for good.
             may_idle=[one.may_idle == 1 and one.shortest_step_ms > fastest_ms for one in times],
@@ -189,15 +182,15 @@ class AutoTuner:
             model_mb=sum(tensor.numel() * tensor.element_size() for tensor in tensors) / 1e6,
             fragments=session.facts.fragments,
             delay=session.facts.delay,
-            shortest=shortest,
-            longest=longest,
+            interval=session.facts.every_steps if session.plan.asked.sets_interval else 0,
+            run_steps=int(worst.total_steps),
         )
 
-    def _report(self, result: _engine.IntervalChoice, members: list[int]) -> None:
+    def _report(self, job: Job, result: _engine.IntervalChoice, members: list[int]) -> None:
         session = self._session
         choice = result.interval, result.delay, result.trained_steps
         if choice == self._reported or self._recorded is not None or not session.mesh.is_first:
             return
         self._reported = choice
-        sentences = _auto_report.describe(result, members, session.plan)
+        sentences = _auto_report.describe(job, result, members, session)
         print(f"starling: {' '.join(sentences)}\n", end="", file=sys.stderr, flush=True)

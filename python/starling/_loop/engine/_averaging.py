@@ -10,8 +10,10 @@ from starling import _engine
 from starling._errors import RunError
 from starling._gpu._pieces import on_host, pieces
 from starling._loop.engine._state_reconciler import StateReconciler
-from starling._loop.engine._stepper import Phase, Stepper
+from starling._loop.engine._stepper import AverageTerms, Phase, Stepper
 from starling._loop.plan import _engine_state
+
+_FEWEST_COMPRESSED = 1 << 13  # A model with fewer parameters is sent exactly on any link.
 
 
 class LocalModelBackup(NamedTuple):
@@ -38,8 +40,18 @@ def _holds_outer_model(stepper: Stepper, reconciler: StateReconciler) -> bool:
     return anchor is not None and session.parameters.equal(anchor)
 
 
-def _barrier(stepper: Stepper, reconciler: StateReconciler) -> bool:
-    """Returns whether the workers' weights are known to be equal, so that none need be sent."""
+def _may_compress(stepper: Stepper, reconciler: StateReconciler) -> bool:
+    """Returns whether the weights differ from the run's outer model only by some local steps."""
+    session = stepper.session
+    if not session.plan.asked.compresses_average or not session.facts.compresses:
+        return False
+    if reconciler.is_first_step or session.options.legacy or session.membership.has_parted:
+        return False
+    size = sum(parameter.numel() for parameter in session.parameters.of_worker)
+    return size >= _FEWEST_COMPRESSED and not any(reconciler.changed())
+
+
+def _barrier(stepper: Stepper, reconciler: StateReconciler, accepts_few_bits: bool) -> AverageTerms:
     session = stepper.session
     facts = session.facts
     if absent := _absent_members(stepper):
@@ -49,15 +61,20 @@ def _barrier(stepper: Stepper, reconciler: StateReconciler) -> bool:
             f"Average where (step + 1) % {period} == 0, or pass idle_steps=False to steps()"
         )
     may_be_equal = facts.has_outer_step and not facts.stays_in_flight
-    are_equal = stepper.barrier_for_average(
-        may_be_equal and _holds_outer_model(stepper, reconciler)
+    are_equal, may_compress = stepper.barrier_for_average(
+        may_be_equal and _holds_outer_model(stepper, reconciler),
+        accepts_few_bits and _may_compress(stepper, reconciler),
     )
     sum_over_shards = session.plan.sum_over_shards
-    if may_be_equal and sum_over_shards is not None:  # A worker's processes must decide alike.
+    has_choice = may_be_equal or session.plan.asked.compresses_average
+    if has_choice and sum_over_shards is not None:  # A worker's processes must decide alike.
         with session.abort_on_error():
             session.comm.intra_worker_barrier()
-            are_equal = sum_over_shards.total(not are_equal) == 0
-    return are_equal or facts.workers_are_equal
+            if may_be_equal:
+                are_equal = sum_over_shards.total(not are_equal) == 0
+            else:
+                may_compress = sum_over_shards.total(not may_compress) == 0
+    return AverageTerms(are_equal or facts.workers_are_equal, may_compress and not may_be_equal)
 
 
 def _has_model_of_run(stepper: Stepper) -> bool:
@@ -75,10 +92,12 @@ def _has_model_of_run(stepper: Stepper) -> bool:
     )
 
 
-def _replace_by_average(stepper: Stepper, with_weights: bool) -> None:
+def _replace_by_average(stepper: Stepper, with_weights: bool, compresses: bool) -> None:
     session = stepper.session
     with session.abort_on_error():
-        if with_weights:
+        if with_weights and compresses:
+            session.average_differences(len(session.membership.members))
+        elif with_weights:
             session.average_weights()
         session.buffers.average(session.comm)
         session.synchronize()
@@ -104,22 +123,23 @@ class Averager:
         self.backup: LocalModelBackup | None = None  # inside averaged()
         self._holds_exact_average = False
 
-    def average(self) -> None:
+    def average(self, accepts_few_bits: bool) -> None:
         """Inside averaged(), it also ends that block early, so that the average stays."""
         stepper = self._stepper
         if stepper.is_average:
             return
         stepper.session.check_usable()
-        if not self._holds_exact_average:  # An exact one may hold the script's edits.
+        has_average = self._holds_exact_average  # It may hold the script's edits.
+        if not has_average:
             self._restore_own_model()
         self._drop_backup()
         self._reconciler.apply_script_changes()
-        are_equal = _barrier(stepper, self._reconciler)
-        _replace_by_average(stepper, with_weights=not are_equal)
+        terms = _barrier(stepper, self._reconciler, accepts_few_bits and not has_average)
+        _replace_by_average(stepper, not terms.are_equal, terms.may_compress)
         stepper.set_average(True)
 
     @contextlib.contextmanager
-    def averaged(self, exact: bool) -> Iterator[None]:
+    def averaged(self, exact: bool, accepts_few_bits: bool) -> Iterator[None]:
         """Needs no other worker if the model is the average already.
 
         Without `exact`, the last outer model takes the place of the average, if the method has one.
@@ -132,14 +152,17 @@ class Averager:
         stepper.session.check_usable()
         reconciler.apply_script_changes()
         is_alone = not exact and bool(_absent_members(stepper))
-        are_equal = not is_alone and _barrier(stepper, reconciler)
+        terms = AverageTerms(are_equal=False, may_compress=False)
+        if not is_alone:
+            terms = _barrier(stepper, reconciler, accepts_few_bits)
         # Weights that the script has loaded reach the outer model only in the next step.
         outer_model = None if exact or any(reconciler.changed()) else stepper.outer_model()
         with self._backed_up():
             if outer_model is not None:
                 stepper.session.parameters.assign(outer_model)
             if not is_alone:
-                _replace_by_average(stepper, with_weights=outer_model is None and not are_equal)
+                with_weights = outer_model is None and not terms.are_equal
+                _replace_by_average(stepper, with_weights, terms.may_compress)
             self._holds_exact_average = outer_model is None and not is_alone
             yield
 

@@ -340,6 +340,9 @@ class ElasticMembership(Membership, Communicator):
     def average_lane(self, lane: LocalLane, weight: float) -> None:
         self._average(lane.x, lane)
 
+    def sum_in_lane(self, lane: LocalLane, values: torch.Tensor) -> None:
+        self._sum(values, lane=lane)
+
     def _average(self, values: torch.Tensor, lane: LocalLane | None) -> None:
         if self._source is None:
             counted = self._sum(values, lane=lane)

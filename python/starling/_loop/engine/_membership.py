@@ -84,6 +84,10 @@ class Membership(abc.ABC):
     def average_lane(self, lane: LocalLane, weight: float) -> None:
         """Replaces a lane's weights by their average over the members."""
 
+    @abc.abstractmethod
+    def sum_in_lane(self, lane: LocalLane, values: torch.Tensor) -> None:
+        """All-reduces `values` in place, among that lane of each member."""
+
     @property
     def members(self) -> list[int]:
         return list(range(self._workers))
@@ -175,3 +179,6 @@ class FixedMembership(Membership):
 
     def average_lane(self, lane: LocalLane, weight: float) -> None:
         self._comm.average(lane.x, weight)
+
+    def sum_in_lane(self, lane: LocalLane, values: torch.Tensor) -> None:
+        self._comm.sum(values)

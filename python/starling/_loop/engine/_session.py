@@ -1,6 +1,8 @@
 """The lifetime of one process's engine: its plan, its connections, its restarts and its end."""
 
 import contextlib
+import functools
+import os
 import weakref
 from collections.abc import Callable, Collection, Iterator
 from typing import TYPE_CHECKING
@@ -13,16 +15,19 @@ from starling._comm._terms import Agreement
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import RunError
 from starling._gpu import _device
+from starling._loop.engine import _compressed_average
 from starling._loop.engine._elastic_membership import ElasticMembership
 from starling._loop.engine._membership import FixedMembership, Membership
 from starling._loop.engine._model_sync import ModelSync
+from starling._loop.engine._state_placement import StatePlacement
 from starling._loop.lanes._exchange_layout import WHOLE, ExchangeLayout
 from starling._loop.lanes._interfaces import StepEngine
 from starling._loop.lanes._lane_engine import LaneEngine
-from starling._loop.lanes._lanes import Lanes
+from starling._loop.lanes._lanes import Lanes, LocalLane
 from starling._loop.model import _hooks, _row_squares
 from starling._loop.model._buffers import BufferSync
 from starling._loop.model._parameters import Groups, local
+from starling._loop.plan import _engine_state
 from starling._loop.plan._loop_plan import Plan
 from starling._loop.plan._options import Options
 from starling._loop.plan._site_properties import SiteProperties
@@ -35,6 +40,13 @@ _UNDEFINED = (
     "the weights are undefined, so resume from the last checkpoint: the GPU has continued without "
     "the values of an exchange when the training {}"
 )
+
+
+def _share_cores() -> None:
+    """Divides a machine's cores among the job's processes, unless each has cores of its own."""
+    processes = os.environ.get("LOCAL_WORLD_SIZE", "")
+    share = (os.cpu_count() or 1) // max(1, int(processes) if processes.isdecimal() else 1)
+    _engine.set_most_sweep_threads(max(1, min(share, len(os.sched_getaffinity(0)))))
 
 
 class Session:
@@ -77,8 +89,16 @@ class Session:
             return self.plan.agreement()
 
         self.mesh.check_agreement(plan)
+        self.mixes_sgd_with_others = self._compare_optimizers()
+        self._placement = StatePlacement(device, self.parameters.dtype.itemsize)
+        _share_cores()
         membership_class = ElasticMembership if self.facts.is_elastic else FixedMembership
         self.membership: Membership = membership_class(self.mesh, options, self.plan)
+
+    def _compare_optimizers(self) -> bool:
+        if self.facts.is_elastic or not self.plan.depends_on_sgd:
+            return False
+        return len(set(self.mesh.gather(lambda: self.facts.inner_is_sgd))) > 1
 
     def _use_plan(self, plan: Plan, lanes: int | None = None) -> None:
         self.plan = plan
@@ -228,6 +248,26 @@ class Session:
                 replicas.broadcast(share, source)
         self.parameters.write()
 
+    def average_differences(self, workers: int) -> None:
+        """As `average_weights`, in few bits. At most `workers` take part, with equal anchors."""
+
+        def anchor_of(engine: _engine.LoopWorker) -> torch.Tensor:
+            anchor = _engine_state.entries(engine)[_engine_state.ANCHOR]
+            assert isinstance(anchor, torch.Tensor)
+            return anchor
+
+        def average_lane(lane: LocalLane) -> None:
+            add_up = functools.partial(self.membership.sum_in_lane, lane)
+            _compressed_average.average(lane.x, anchor_of(lane.engine), workers, add_up)
+
+        self.check_usable()
+        if self._lanes is None:
+            anchor = anchor_of(self.local_engine)
+            _compressed_average.average(self.parameters.x, anchor, workers, self.comm.sum)
+        else:
+            self._lanes.average(average_lane)
+        self.parameters.write()
+
     def average_buffers(self, steps: int) -> None:
         """Averages the model's buffers if the method or the script asks for it after `steps`."""
         if not self._buffer_weights:
@@ -273,6 +313,29 @@ class Session:
         engines = [lane.engine for lane in lanes.local] if lanes else [self.local_engine]
         return [control for engine in engines if (control := engine.stream_control())]
 
+    def place_state(self, has_trained: bool) -> None:
+        """Lets method="auto" move the outer state, before the step's update."""
+        if self.plan.moves_state:
+            with self.abort_on_error():
+                self._placement.before_update(self, has_trained, self.engine.mixes())
+
+    def outer_vector_sizes(self) -> list[int]:
+        """Returns the sizes of the vectors that move: four of the method, and a lane's weights."""
+        if self._lanes is None:
+            return 4 * [self.facts.bucket_ends[-1]]
+        return 5 * [sum(len(lane.elements) for lane in self._lanes.local)]
+
+    def is_state_on_gpu(self) -> bool:
+        return all(control.is_state_on_gpu() for control in self.stream_controls())
+
+    def move_state(self, to_gpu: bool) -> None:
+        lanes = self._lanes
+        with lanes.executor.lock if lanes else contextlib.nullcontext():
+            for control in self.stream_controls():
+                control.move_state(to_gpu)
+            for lane in lanes.local if lanes else ():
+                lane.move_x(self.parameters.device if to_gpu else torch.device("cpu"))
+
     def measure_rows(self) -> None:
         """Gives the step that is ending a torch optimizer's row squares. Lanes fetch their own."""
         if self._lanes or self.optimizer is None or not self.engine.mixes():
@@ -315,7 +378,7 @@ class Session:
         # The error keeps its type and its first words, by which scripts lower their batch size.
         if isinstance(error, torch.cuda.OutOfMemoryError) and not self.facts.replicated:
             advice = "To keep the state of the DiLoCo family in host memory, pass offload=True"
-            if self.facts.offloads:
+            if self.facts.offloads and not self._placement.is_on_gpu:
                 advice = "offload=True is in effect, so lower train.bucket_mb or shard the model"
             error.args = (f"{error}\nStarling has run out of GPU memory. {advice}.",)
 
@@ -338,6 +401,15 @@ class Session:
         engine = self.engine
         with self.abort_on_error():
             engine.quiesce()
+        self.synchronize()
+
+    def await_exchange(self) -> None:
+        """As `quiesce`, at the cost of a turn's own wait. All processes call it."""
+        if self._lanes is None:
+            self.quiesce()
+            return
+        with self.abort_on_error():
+            self._lanes.await_exchange()
         self.synchronize()
 
     def restart(self) -> None:

@@ -50,6 +50,13 @@ class Iteration(NamedTuple):
     absent_members: list[int]  # whose scripts do not see this iteration, because they idle
 
 
+class AverageTerms(NamedTuple):
+    """What all workers have reported before an average."""
+
+    are_equal: bool  # All hold the outer model of the same step.
+    may_compress: bool  # All accept _compressed_average.py, and have the same outer model.
+
+
 class _BarrierReport(NamedTuple):
     """What a worker reports at the start of a collective call."""
 
@@ -68,7 +75,8 @@ class Stepper:
     def __init__(self, session: Session) -> None:
         self.session = session
         facts = session.facts
-        self.tokens = TokenCounter(facts.takes_tokens, facts.takes_tokens and facts.is_elastic)
+        always_weighs = facts.is_elastic or session.mixes_sgd_with_others
+        self.tokens = TokenCounter(facts.takes_tokens, facts.takes_tokens and always_weighs)
         # The script's step: how many optimizer steps the run has made, those before a resume
         # included. Under plain all-reduce each backward pass is a step of the engine, and only the
         # first one of an optimizer step counts here.
@@ -153,6 +161,7 @@ class Stepper:
     def end(self) -> None:
         session = self.session
         self._set_tokens()
+        session.place_state(has_trained=not self.is_idle)
         if self.tuner is None:
             self._end_in_engine()
         else:
@@ -267,20 +276,20 @@ class Stepper:
         self._complete_exchanges(reports)
         return [report.numbers for report in reports]
 
-    def barrier_for_average(self, holds_outer_model: bool) -> bool:
-        """Like `checked_barrier`, but the workers may differ by local steps, which need no peer.
-
-        Returns whether all of them hold the outer model of the same step.
-        """
+    def barrier_for_average(self, holds_outer_model: bool, may_compress: bool) -> AverageTerms:
+        """Like `checked_barrier`, but the workers may differ by local steps, which need no peer."""
         session = self.session
         # A process without a lane has posted nothing, but must decide like the rest of its worker.
         is_in_flight = session.facts.stays_in_flight or session.comm.has_pending
-        reports = self._gather(Call.AVERAGED, is_in_flight, holds_outer_model)
+        reports = self._gather(Call.AVERAGED, is_in_flight, holds_outer_model, may_compress)
         # Plain all-reduce keeps workers in step by itself, and inside join() their steps differ.
         if not (session.options.legacy or session.facts.defers_update):
             self._compare_steps(reports)
         self._complete_exchanges(reports)
-        return all(report.numbers[1] and report.steps == self.steps for report in reports)
+        return AverageTerms(
+            are_equal=all(report.numbers[1] and report.steps == self.steps for report in reports),
+            may_compress=all(report.numbers[2] for report in reports),
+        )
 
     def _gather(self, call: Call, *numbers: int) -> list[_BarrierReport]:
         self.session.check_usable()

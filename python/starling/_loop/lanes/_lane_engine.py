@@ -112,7 +112,8 @@ class LaneEngine:
             self._local_engine.restart_optimizer()
         if was_rejected or facts.keeps_local_steps or not (self._mixes and facts.delay):
             lanes.pull_weights([result.changed for result in self._results])
-        if self._mixes and facts.stays_in_flight:
+        # The OuterState of overlapped_diloco catches up only when somebody drains.
+        if facts.keeps_local_steps or (self._mixes and facts.stays_in_flight):
             lanes.leave_in_flight()
         else:
             lanes.pull_state()
@@ -125,7 +126,7 @@ class LaneEngine:
         counts = [_row_squares.count_rows(local(parameter)) for parameter in parameters.params]
         parts = zip(parameters.params, squares.split(counts), strict=True)
         by_parameter: dict[torch.Tensor, torch.Tensor] = dict(parts)
-        return lambda parameter, rows: by_parameter[parameter][rows.start : rows.stop]
+        return lambda wanted: [by_parameter[one][rows.start : rows.stop] for one, rows in wanted]
 
     def _step(self, lane: LocalLane, step: int, fragment: range) -> _OuterStepResult:
         engine = lane.engine

@@ -18,22 +18,23 @@ from starling._comm._node_memory import NodeMemory
 from starling._comm._store_group import StoreIntraWorkerGroup
 from starling._comm._worker_mesh import WorkerMesh
 from starling._engine_callbacks import Transport
-from starling._gpu import _device
+from starling._gpu import _batches, _device
 from starling._loop.lanes._exchange_layout import ExchangeLayout, LanePlan
 from starling._loop.lanes._executor import LaneExecutor
 from starling._loop.lanes._outer_state import OuterState
 from starling._loop.lanes._pending_outer_step import PendingOuterStep
+from starling._loop.lanes._row_exchange import Transfer, copy_rows, exchange_rows
 from starling._loop.model import _row_squares
 from starling._loop.model._parameters import is_channels_last, local
-from starling._loop.model._shard_layout import Rows, broadcast_rows, rows_of
+from starling._loop.model._shard_layout import Rows, rows_of
 from starling._loop.plan import _engine_state
 from starling._loop.plan._loop_plan import Plan
 
 _Tensors = Mapping[torch.Tensor, torch.Tensor]  # by parameter
 _Fragments = Sequence[range] | None  # elements of each lane of the worker; None for all
 _T = TypeVar("_T")
-# Returns the row squares of some rows of this process's shard of a parameter.
-MeasureRows = Callable[[torch.Tensor, range], torch.Tensor]
+# Returns the row squares of some rows of this process's shard, for each of some parameters.
+MeasureRows = Callable[[Sequence[tuple[torch.Tensor, range]]], list[torch.Tensor]]
 
 
 class _TensorViews(NamedTuple):
@@ -65,11 +66,13 @@ class LocalLane:
         dtype = parameters.dtype
         x = torch.zeros(size, dtype=dtype, device=device)
         g = functools.cache(lambda: torch.empty(size, dtype=dtype, device=device))
-        self.x = x
+        holder = [x]  # x moves with the state.
+        self._holder = holder
         self._g = g
         if process_plan.on_gpu:
             self._addresses = [
-                _device.register_provider(size * x.element_size(), get) for get in (lambda: x, g)
+                _device.register_provider(size * x.element_size(), get)
+                for get in (lambda: holder[0], g)
             ]
         else:
             self._addresses = [x.data_ptr(), g().data_ptr()]
@@ -77,6 +80,13 @@ class LocalLane:
         self._earlier_bytes = 0
         self.elements = range(size)
         self.changed = self.elements  # where its state may differ from the OuterState
+
+    @property
+    def x(self) -> torch.Tensor:
+        return self._holder[0]
+
+    def move_x(self, device: torch.device) -> None:
+        self._holder[0] = self.x.to(device)
 
     def mark_changed(self, elements: range) -> None:
         self.changed = _hull(self.changed, elements)
@@ -181,7 +191,9 @@ class Lanes:
         ]
         if self._shard_layout.replicas is not None:
             plan.parameters.share_copies_in(NodeMemory(self.executor.intra_group))
-        self.state = OuterState(plan.parameters, plan.facts.offloads)
+        # The lanes of overlapped_diloco update it so rarely that it need not take the GPUs' memory.
+        is_on_host = plan.facts.offloads or plan.facts.keeps_local_steps
+        self.state = OuterState(plan.parameters, is_on_host)
 
     def start(self, local_engine: _engine.LoopWorker) -> None:
         self.state.start(local_engine)
@@ -233,6 +245,7 @@ class Lanes:
         """Copies rows from the processes that hold them into the local lanes."""
         shard_layout = self._shard_layout
         intra_group = self._intra_group if shard_layout.shards > 1 else IntraWorkerGroup(None)
+        transfers = []
         for parameter, like in views.like.items():
             targets = [*self._local_rows(views, parameter, fragments).values()]
             needed = _hull(
@@ -241,13 +254,15 @@ class Lanes:
             for source in range(shard_layout.shards):
                 values = views.held.get(parameter) if source == intra_group.rank else None
                 rows = Rows(shard_layout.rows(parameter, source), values)
-                broadcast_rows(intra_group, source, rows.within(needed), like, targets)
+                transfers.append(Transfer(source, rows.within(needed), like, targets))
+        exchange_rows(intra_group, transfers)
 
     def _pull(
         self, views: _TensorViews, fragments: _Fragments, via: IntraWorkerGroup | None = None
     ) -> None:
         """Copies the rows of all lanes into the tensors that this process holds."""
         shard_layout = self._shard_layout
+        transfers = []
         for parameter, like in views.like.items():
             targets = []
             if parameter in views.held:
@@ -257,14 +272,16 @@ class Lanes:
             for lane in self._lane_plans:
                 elsewhere = Rows(self._rows(parameter, lane.number, fragments), None)
                 rows = local_rows.get(lane.number, elsewhere)
-                broadcast_rows(via or self._intra_group, lane.owner, rows, like, targets)
+                transfers.append(Transfer(lane.owner, rows, like, targets))
+        exchange_rows(via or self._intra_group, transfers)
 
     def _pull_local(self, views: _TensorViews, fragments: _Fragments) -> None:
         """Copies the rows of the local lanes into whole tensors that all processes share."""
-        for parameter, values in views.held.items():
-            target = Rows(rows_of(parameter, 0, 1), values)
-            for rows in self._local_rows(views, parameter, fragments).values():
-                target.copy_overlap(rows)
+        copy_rows(
+            (Rows(rows_of(parameter, 0, 1), values), rows)
+            for parameter, values in views.held.items()
+            for rows in self._local_rows(views, parameter, fragments).values()
+        )
 
     def _model_views(self, frozen: bool) -> _TensorViews:
         params = self._parameters.frozen() if frozen else self._parameters.of_worker
@@ -289,6 +306,7 @@ class Lanes:
         # Replicas do not communicate here, so each measures only the rows of its own lanes.
         served = self._lane_plans if shard_layout.shards > 1 else [one.plan for one in self.local]
         held = {}
+        wanted = []
         parts: list[dict[torch.Tensor, torch.Tensor]] = [{} for _ in self.local]
         for parameter in self._parameters.of_worker:
             needed = _hull(*(self._rows(parameter, lane.number, fragments) for lane in served))
@@ -298,9 +316,11 @@ class Lanes:
             held[parameter] = empty(len(shard))
             if rows := Rows(shard, None).within(needed).numbers:
                 in_shard = range(rows.start - shard.start, rows.stop - shard.start)
-                held[parameter][in_shard.start : in_shard.stop] = measure(parameter, in_shard)
+                wanted.append((parameter, in_shard))
             for lane, part in zip(self.local, parts, strict=True):
                 part[parameter] = empty(len(lane.rows(parameter)))
+        targets = [held[parameter][rows.start : rows.stop] for parameter, rows in wanted]
+        _batches.copy_all(targets, measure(wanted))
         views = _TensorViews(self._like_rows(held), held, [*parts])
         self._push(views, fragments)
         by_parameter = [self._local_rows(views, parameter, fragments) for parameter in held]
@@ -413,6 +433,14 @@ class Lanes:
         """Completes the exchange in flight, and copies the resulting state to the OuterState."""
         if self._pending_step is not None:
             self._pending_step.drain()
+
+    def await_exchange(self) -> None:
+        """Completes the exchange in flight as the next turn would, so only in the lanes."""
+        if not self._pending_step:
+            return
+        self.begin_outer_step()
+        self.run(lambda lane: lane.engine.quiesce())
+        self.leave_in_flight()
 
     def average(self, of_lane: Callable[[LocalLane], None]) -> None:
         """Replaces the model's weights by what `of_lane` makes of each lane's x."""

@@ -18,11 +18,11 @@ class OuterState:
 
     The replicas on a node share one copy. It changes only in a collective update, so never while
     one of them saves. A process's edits, such as a load, stay private until the next update.
-    A state that is not offloaded stays on the GPU, where each process has its own copy.
+    A state that is not `on_host` stays on the GPU, where each process has its own copy.
     """
 
-    def __init__(self, parameters: Parameters, offloads: bool) -> None:
-        self._device = _HOST if offloads else parameters.device
+    def __init__(self, parameters: Parameters, on_host: bool) -> None:
+        self._device = _HOST if on_host else parameters.device
         self._parameters = parameters
         self._engine: _engine.LoopWorker | None = None
         self._vectors: dict[str, torch.Tensor] = {}

@@ -10,6 +10,8 @@ from starling._errors import RunError
 from starling._gpu import _device
 from starling._loop.model._parameters import CopiedParameters, Parameters, is_sharded, local
 
+_USUAL_PADDING = 32  # the most elements between two tensors, unless a bucket ends
+
 
 def _flat(parameter: torch.Tensor) -> torch.Tensor:
     values = local(parameter)
@@ -37,6 +39,7 @@ class InPlaceParameters(CopiedParameters):
     def _parts(self, begin: int, end: int) -> Iterator[torch.Tensor]:
         self._x_is_stale = True
         index = bisect.bisect_right(self._offsets, begin) - 1
+        zeros: dict[torch.dtype, torch.Tensor] = {}  # All padding shares them.
         for i in range(index, bisect.bisect_left(self._offsets, end)):
             values = local(self.params[i])
             start = self._offsets[i]
@@ -46,7 +49,9 @@ class InPlaceParameters(CopiedParameters):
             yield _flat(values)[max(begin - start, 0) : end - start]
             padding = min(next_start, end) - max(start + values.numel(), begin)
             if padding > 0:
-                yield values.new_zeros(padding)
+                if len(zeros.get(values.dtype, ())) < padding:
+                    zeros[values.dtype] = values.new_zeros(max(padding, _USUAL_PADDING))
+                yield zeros[values.dtype][:padding]
 
     @property
     def x(self) -> torch.Tensor:

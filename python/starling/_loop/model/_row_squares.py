@@ -5,11 +5,12 @@ The engine weights rows by these row squares (optim/row_squares.h).
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import torch
 
-from starling import _engine
+from starling import _engine, _torch_internals
+from starling._gpu import _batches, _device
 from starling._loop.model._parameters import Parameters, local
 
 # The names under which optimizers keep mean squares of the gradient, by entry or by row.
@@ -53,14 +54,43 @@ def _is_by_row(value: object, parameter: torch.Tensor) -> bool:
     return is_plain and count_rows(values) == count_rows(local(parameter))
 
 
-def _bias_correction(state: Mapping[str, Any], group: Mapping[str, Any]) -> torch.Tensor | float:
+class _Moments(NamedTuple):
+    """What an optimizer knows about some rows."""
+
+    matrix: torch.Tensor
+    is_squared: bool
+    decay: float = 0  # Adam's second beta
+    steps: torch.Tensor | float = 1
+
+
+def _bias_corrections(moments: Sequence[_Moments]) -> list[float]:
     """Adam's second moment starts at 0, which would take the weight from a site that joins."""
-    betas = group.get("betas")
-    steps = state.get("step", group.get("step"))
-    if not isinstance(betas, Sequence) or len(betas) < 2 or steps is None:
-        return 1.0
-    correction: torch.Tensor | float = 1 - betas[1] ** steps
-    return correction
+
+    def is_on_gpu(steps: object) -> bool:
+        return isinstance(steps, torch.Tensor) and _device.is_gpu(steps.device)
+
+    on_gpu = [torch.as_tensor(one.steps).reshape(()) for one in moments if is_on_gpu(one.steps)]
+    fetched = iter(torch.stack(on_gpu).tolist() if on_gpu else ())
+    steps = [next(fetched) if is_on_gpu(one.steps) else float(one.steps) for one in moments]
+    corrections = (1 - one.decay**count for one, count in zip(moments, steps, strict=True))
+    return [correction or math.nan for correction in corrections]
+
+
+def _mean_squares(moments: Sequence[_Moments]) -> list[torch.Tensor]:
+    """On a GPU, matrices of one width and type are reduced together."""
+    kinds: dict[object, list[int]] = {}
+    for index, (matrix, is_squared, *_) in enumerate(moments):
+        kind = matrix.shape[1], matrix.dtype, is_squared
+        kinds.setdefault(kind if _device.is_gpu(matrix.device) else index, []).append(index)
+    found: dict[int, torch.Tensor] = {}
+    for indices in kinds.values():
+        for slab in _batches.slabs(indices, lambda i: moments[i].matrix.numel(), _device.chunk()):
+            matrices = [moments[index].matrix for index in slab]
+            joined = torch.cat(matrices) if len(slab) > 1 else matrices[0]
+            squares = joined if moments[slab[0]].is_squared else joined.float().square()
+            means = squares.mean(1, dtype=torch.float32).split([*map(len, matrices)])
+            found.update(zip(slab, means, strict=True))
+    return [found[index] for index in range(len(moments))]
 
 
 def _first_moments(state: Mapping[str, Any], parameter: torch.Tensor) -> Iterator[object]:
@@ -75,29 +105,41 @@ class RowSquares:
         self._optimizer = optimizer
         self._parameters = parameters
 
-    def of_rows(self, parameter: torch.Tensor, rows: range) -> torch.Tensor:
-        """Takes rows of this process's shard. Where nothing is known, the result is NaN."""
+    def _moments(self, parameter: torch.Tensor, rows: range) -> _Moments:
         state = self._optimizer.state.get(parameter)
         if not isinstance(state, Mapping):
             state = {}
         for name in _SECOND_MOMENTS:
             if _is_by_row(state.get(name), parameter):
-                _, group = self._parameters.of_worker[parameter]
-                squares = _as_matrix(state[name], rows).mean(1, dtype=torch.float32)
-                correction = _bias_correction(state, self._optimizer.param_groups[group])
-                return squares.div_(correction).to(self._parameters.device)
+                matrix = _as_matrix(state[name], rows)
+                _, number = self._parameters.of_worker[parameter]
+                group = self._optimizer.param_groups[number]
+                betas = group.get("betas")
+                steps = state.get("step", group.get("step"))
+                if not isinstance(betas, Sequence) or len(betas) < 2 or steps is None:
+                    return _Moments(matrix, is_squared=True)
+                count = local(steps) if isinstance(steps, torch.Tensor) else steps
+                return _Moments(matrix, True, float(betas[1]), count)
         for moment in _first_moments(state, parameter):
             if isinstance(moment, torch.Tensor) and _is_by_row(moment, parameter):
-                squares = _as_matrix(moment, rows).float().square().mean(1)
-                return squares.to(self._parameters.device)
-        device = self._parameters.device
-        return torch.full([len(rows)], math.nan, dtype=torch.float32, device=device)
+                return _Moments(_as_matrix(moment, rows), is_squared=False)
+        unknown = torch.full([len(rows), 1], math.nan, device=self._parameters.device)
+        return _Moments(unknown, is_squared=True)
+
+    def of_rows(self, wanted: Sequence[tuple[torch.Tensor, range]]) -> list[torch.Tensor]:
+        """Takes parameters, each with rows of this process's shard. What is unknown gives NaN."""
+        if not wanted:
+            return []
+        moments = [self._moments(parameter, rows) for parameter, rows in wanted]
+        squares = [one.to(self._parameters.device) for one in _mean_squares(moments)]
+        _torch_internals.for_each("div_", squares, _bias_corrections(moments))
+        return squares
 
     def of_elements(self, elements: range, offsets: Sequence[int]) -> list[torch.Tensor]:
         """Returns them for a range of the flat vector, whose tensors begin at `offsets`."""
-        parts = []
+        wanted = []
         for parameter, offset in zip(self._parameters.params, offsets, strict=True):
             values = local(parameter)
             if rows := rows_within(elements, offset, values, range(count_rows(values))):
-                parts.append(self.of_rows(parameter, rows))
-        return parts
+                wanted.append((parameter, rows))
+        return self.of_rows(wanted)

@@ -1,6 +1,5 @@
-"""How the processes of a worker hold its model, and how rows of a tensor move between them."""
+"""How the processes of a worker hold its model."""
 
-import math
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -9,9 +8,7 @@ import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
 
 from starling import _torch_internals
-from starling._comm._intra_worker_group import IntraWorkerGroup
 from starling._comm._worker_mesh import WorkerMesh, ranks_of
-from starling._gpu import _device
 from starling._loop.model._parameters import Parameters, is_sharded, local
 
 
@@ -43,32 +40,6 @@ class Rows(NamedTuple):
         stop = min(self.numbers.stop, numbers.stop)
         overlap = range(start, stop)
         return Rows(overlap, self.select(overlap) if overlap and self.values is not None else None)
-
-    def copy_overlap(self, other: "Rows") -> None:
-        """Copies from `other` the rows that both have."""
-        if overlap := other.within(self.numbers).numbers:
-            self.select(overlap).copy_(other.select(overlap))
-
-
-def broadcast_rows(
-    intra_group: IntraWorkerGroup,
-    source: int,
-    rows: Rows,
-    like: torch.Tensor,
-    targets: Sequence[Rows],
-) -> None:
-    """Fills each process's `targets` from the `rows` of `source`. `like` gives dtype and shape."""
-    step = max(1, _device.chunk() // max(1, math.prod(like.shape[1:])))
-    for first in range(0, len(rows.numbers), step):
-        numbers = rows.numbers[first : first + step]
-        if intra_group.rank != source:
-            shape = len(numbers), *like.shape[1:]
-            piece = torch.empty(shape, dtype=like.dtype, device=intra_group.device)
-        else:
-            piece = rows.select(numbers).to(like.dtype)
-        intra_group.broadcast(piece, source)
-        for target in targets:
-            target.copy_overlap(Rows(numbers, piece))
 
 
 class ShardLayout:

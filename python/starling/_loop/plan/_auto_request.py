@@ -14,6 +14,7 @@ RECIPES = RECIPE, EARLIER_RECIPE
 INTERVAL = "mixing.every_steps"
 CHOICES = "choice"  # their key in a history, beside the changes of members
 RECIPE_KEY = "recipe"  # in `set`, and in a choice that was not made for EARLIER_RECIPE
+EXACT_AVERAGE_KEY = "exact_average"  # in `set`
 
 # Overrides that tune the rule of EARLIER_RECIPE, or that fragments cannot follow.
 _NEED_EARLIER_RECIPE = {
@@ -38,6 +39,11 @@ class MethodRequest(NamedTuple):
     sets_interval: bool = False
     recorded_choices: object = None  # of a history that is replayed
     follows_checkpoint: bool = False  # A checkpoint of the other recipe changes `method`.
+    keeps_average_exact: bool = False
+
+    @property
+    def compresses_average(self) -> bool:
+        return self.is_auto and self.method == RECIPE and not self.keeps_average_exact
 
     @property
     def leaves_memory_to_recipe(self) -> bool:
@@ -73,6 +79,9 @@ def resolve(options: Options) -> MethodRequest:
         return MethodRequest(RECIPE, options.overrides, is_auto=True, follows_checkpoint=True)
     overrides = dict(options.overrides)
     recipe = overrides.pop(RECIPE_KEY, None)
+    is_exact = overrides.pop(EXACT_AVERAGE_KEY, False)
+    if not isinstance(is_exact, bool):
+        raise ConfigError(f'"{EXACT_AVERAGE_KEY}" in set= is True or False, not {is_exact!r}')
     choices = None
     history = overrides.get("faults")
     if isinstance(history, Mapping):
@@ -88,4 +97,7 @@ def resolve(options: Options) -> MethodRequest:
         raise ConfigError(
             f'the recipe of method="auto" is "{RECIPE}" or "{EARLIER_RECIPE}", not {recipe!r}'
         )
-    return MethodRequest(recipe, overrides, True, INTERVAL in paths, choices, follows_checkpoint)
+    sets_interval = INTERVAL in paths
+    return MethodRequest(
+        recipe, overrides, True, sets_interval, choices, follows_checkpoint, is_exact
+    )

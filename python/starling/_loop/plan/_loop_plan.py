@@ -180,6 +180,24 @@ class Plan:
     def _plan_in_engine(self) -> None:
         self.engine_plan = _engine.LoopPlan(**self._request)
         self.facts = Facts.of(self.engine_plan)
+        if self.on_gpu and self._sites_place_state_freely:
+            _device.use(self.parameters.device, deterministic=True)
+
+    @property
+    def scales_inner_lr(self) -> bool:
+        return "algorithm.config.scale_inner_lr: true" in self.facts.fields
+
+    @property
+    def _sites_place_state_freely(self) -> bool:
+        """Whether a GPU makes the outer step with the host's bits, so that offload= may differ."""
+        is_one_bit = 'mixing.compressor.name: "one_bit"' in self.facts.fields
+        return self.facts.is_elastic and self.scales_inner_lr and is_one_bit
+
+    @property
+    def moves_state(self) -> bool:
+        """Whether method="auto" decides between the host and the GPU."""
+        is_open = self.asked.is_auto and self._options.offload is None
+        return is_open and self.parameters.device.type == "cuda" and self._sites_place_state_freely
 
     def adopt_saved_method(self, saved: str) -> bool:
         """Raises unless state of the method `saved` fits, and returns whether the plan has changed.
@@ -342,15 +360,12 @@ class Plan:
         )
 
     @property
-    def _depends_on_sgd(self) -> bool:
-        """Whether workers with SGD would send other messages, or take other outer steps."""
-        switches = {"algorithm.config.row_weights: true", "algorithm.config.scale_inner_lr: true"}
-        return not switches.isdisjoint(self.facts.fields)
+    def depends_on_sgd(self) -> bool:
+        """Whether workers must exchange weights in order to agree, unless all or none have SGD."""
+        return self.scales_inner_lr or "algorithm.config.row_weights: true" in self.facts.fields
 
     def _digest_of_method(self) -> str:
         method: tuple[object, ...] = self.facts.method, self.facts.clip_norm
-        if self._depends_on_sgd:
-            method += (self.facts.inner_is_sgd,)
         if self.facts.tunes_interval:
             return digest((method, "auto", self.asked.sets_interval))
         return digest(method)
@@ -377,7 +392,7 @@ class Plan:
             Term.API: options.is_module,
             Term.STAGE: options.gradients_only,
             Term.LANES: None if among_sites else options.lanes,
-            Term.OFFLOAD: facts.offloads,
+            Term.OFFLOAD: None if self._sites_place_state_freely else facts.offloads,
             Term.SYNC_SECONDS: facts.sync_seconds,
             **options.terms,
         }
@@ -386,5 +401,4 @@ class Plan:
         """Returns the fields and tensors behind `agreement`, so that a refusal can name one."""
         trained, others = self._whole_tensors()
         clipping = f"train.grad_clip_norm: {self.facts.clip_norm}"
-        sgd = [f"the optimizer is SGD: {self.facts.inner_is_sgd}"] if self._depends_on_sgd else []
-        return [*self.facts.fields, clipping, *sgd, *trained, *others]
+        return [*self.facts.fields, clipping, *trained, *others]

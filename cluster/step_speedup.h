@@ -1,0 +1,18 @@
+// How many steps one worker needs for the loss that several reach in one step each. The figures are
+// measured on small models (docs/benchmarks.md), so they are an estimate for any other.
+#ifndef CLUSTER_STEP_SPEEDUP_H_
+#define CLUSTER_STEP_SPEEDUP_H_
+
+#include <cstdint>
+
+namespace starling {
+
+// `workers` counts each by its share of the steps. A mean is applied `delay` steps after it is
+// sent. `run_steps` is 0 if the length of the run is unknown.
+double StepSpeedup(double workers, int64_t interval, int64_t delay, int64_t run_steps);
+
+double StepSpeedupOfAllReduce(double workers);
+
+}  // namespace starling
+
+#endif  // CLUSTER_STEP_SPEEDUP_H_

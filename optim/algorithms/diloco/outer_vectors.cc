@@ -1,0 +1,317 @@
+#include "optim/algorithms/diloco/outer_vectors.h"
+
+#include <atomic>
+#include <cmath>
+#include <utility>
+
+#include "core/device/arena.h"
+#include "core/device/device.h"
+#include "core/device/extensions.h"
+#include "core/ops/ops.h"
+#include "core/status.h"
+#include "optim/algorithms/diloco/sweep_kernel.h"
+#include "optim/row_squares.h"
+
+namespace starling {
+namespace {
+
+constexpr int64_t kProgressDots = 3;
+
+const void* EndOf(Buffer chunk) { return chunk.Slice(chunk.count, 0).data; }
+
+// Returns the elements `part` of `values`, which are the elements `whole`.
+Buffer PartOf(Buffer values, const Range& whole, const Range& part) {
+  return values.Slice(part.offset - whole.offset, part.count);
+}
+
+absl::StatusOr<Arena> MakeDeviceDots(Place place) {
+  if (place != Place::kDevice || DeviceAs<RunsNamedRules>() == nullptr) return Arena();
+  return MakeArena(kProgressDots, DType::kF64, place);
+}
+
+}  // namespace
+
+absl::Status OuterVectors::Start(const Worker& worker, const StreamedPieces* pieces, Buffer x,
+                                 absl::Span<const DType> stored_types) {
+  pieces_ = pieces;
+  x_ = x;
+  RETURN_IF_ERROR(outer_.Start(x, worker.mixing));
+  ASSIGN_OR_RETURN(start_, MakeArena(x.count, x.type, place()));
+  RETURN_IF_ERROR(outer_.Move(x, start()));
+  stored_types_.assign(stored_types.begin(), stored_types.end());
+  rounding_ = WeightRounding(pieces->layout(), stored_types_);
+  RETURN_IF_ERROR(rounding_.Prepare(place()));
+  shares_scratch_ = worker.mixing.compressor != nullptr;  // Only messages stay in flight then.
+  const int64_t scratch = shares_scratch_ ? pieces->largest() : x.count;
+  ASSIGN_OR_RETURN(scratch_, MakeArena(scratch, x.type, place()));
+  ASSIGN_OR_RETURN(device_dots_, MakeDeviceDots(place()));
+  return absl::OkStatus();
+}
+
+void OuterVectors::UseAverage(ExactAverage* average) {
+  average_ = average;
+  sweeps_.reset();
+  const ChunkwiseCompressor* const compressor = average->chunkwise();
+  if (compressor != nullptr && SweepPlan::Suits(*compressor) && x_.place != Place::kVirtual) {
+    sweeps_.emplace(pieces_->layout(), *compressor, x_.type);
+  }
+}
+
+absl::Status OuterVectors::MoveTo(Place target) {
+  if (target == place()) return absl::OkStatus();
+  ASSIGN_OR_RETURN(Arena scratch, MakeArena(scratch_.count(), x_.type, target));
+  ASSIGN_OR_RETURN(Arena device_dots, MakeDeviceDots(target));
+  WeightRounding rounding(pieces_->layout(), stored_types_);
+  RETURN_IF_ERROR(rounding.Prepare(target));
+  std::vector<Arena*> vectors = outer_.vectors();
+  vectors.push_back(&start_);
+  vectors.push_back(average_->residual());
+  std::vector<Arena> others = std::exchange(left_on_host_, {});
+  for (size_t i = others.size(); i < vectors.size(); ++i) {
+    ASSIGN_OR_RETURN(others.emplace_back(), MakeArena(vectors[i]->count(), x_.type, target));
+  }
+  for (size_t i = 0; i < vectors.size(); ++i) {
+    if (!vectors[i]->empty()) ops::Copy(vectors[i]->buffer(), others[i].buffer());
+  }
+  RETURN_IF_ERROR(LinkedDevice()->Wait(CurrentQueue()));
+  for (size_t i = 0; i < vectors.size(); ++i) std::swap(*vectors[i], others[i]);
+  if (target == Place::kDevice) left_on_host_ = std::move(others);
+  rounding_ = std::move(rounding);
+  outer_.NoteMove(x_.place);
+  scratch_ = std::move(scratch);
+  device_dots_ = std::move(device_dots);
+  return absl::OkStatus();
+}
+
+// It holds a piece of x, of D_i or of the mean.
+Buffer OuterVectors::Scratch(int piece) const {
+  const Range& range = pieces_->range(piece);
+  return scratch_.buffer().Slice(shares_scratch_ ? 0 : range.offset, range.count);
+}
+
+// On a GPU, x may be scattered over the model's tensors, which only copies can span.
+absl::StatusOr<Buffer> OuterVectors::LoadX(int piece) {
+  const Range& range = pieces_->range(piece);
+  const Buffer x = x_.Slice(range.offset, range.count);
+  if (x.place == Place::kHost) return x;
+  RETURN_IF_ERROR(outer_.Move(x, Scratch(piece)));
+  return Scratch(piece);
+}
+
+absl::Status OuterVectors::StoreX(int piece, Buffer values) {
+  const Range& range = pieces_->range(piece);
+  const Buffer x = x_.Slice(range.offset, range.count);
+  return values.data == x.data ? absl::OkStatus() : outer_.Move(values, x);
+}
+
+void OuterVectors::SubtractX(const Range& range, Buffer x, double scale) {
+  const Buffer start = StartOf(range);
+  ops::WeightedSum({{1, start}, {-1, x}}, start);
+  if (scale != 1) ops::Scale(scale, start);
+}
+
+void OuterVectors::RestartFrom(const Range& range, double own_share, Buffer d) {
+  const Buffer start = StartOf(range);
+  ops::Copy(start, d);
+  ops::WeightedSum({{1, outer_.anchor(range)}, {-own_share, d}}, start);
+  rounding_.Round(range, start);
+}
+
+void OuterVectors::ApplyMeanTo(const Range& range, Buffer x) {
+  const Buffer start = StartOf(range);
+  const Buffer anchor = outer_.anchor(range);
+  SubtractX(range, x, 1);
+  ops::WeightedSum({{1, anchor}, {-1, start}}, x);
+  if (rounding_.rounds_any()) {  // s_i - x_i must stay what the local steps have made it.
+    rounding_.Round(range, x);
+    ops::Add(x, start);
+  } else {
+    ops::Copy(anchor, start);
+  }
+}
+
+void OuterVectors::AddDots(const Range& range, Dots wanted, ProgressDots* dots) {
+  if (wanted == Dots::kNone) return;
+  const Buffer d = StartOf(range);
+  dots->dd += ops::Dot(d, d);
+  if (wanted != Dots::kWithMomentum) return;
+  const Buffer b = MomentumOf(range);
+  dots->db += ops::Dot(d, b);
+  dots->bb += ops::Dot(b, b);
+}
+
+void OuterVectors::AddDotsOfPiece(int piece, Dots wanted) {
+  if (wanted == Dots::kNone) return;
+  const Range& range = pieces_->range(piece);
+  if (!device_dots_.empty()) {
+    std::vector<Buffer> buffers = {device_dots_.buffer(), StartOf(range)};
+    if (wanted == Dots::kWithMomentum) {
+      buffers.push_back(MomentumOf(range));
+    }
+    DeviceAs<RunsNamedRules>()->RunRule({"add_dots", {}}, buffers);
+  } else if (place() == Place::kHost) {  // By tensor, no bit depends on the buckets.
+    for (const TensorInfo& tensor : TensorsIn(pieces_->layout(), range)) {
+      AddDots({tensor.offset, tensor.count}, wanted, &dots_);
+    }
+  } else {
+    AddDots(range, wanted, &dots_);
+  }
+}
+
+absl::StatusOr<ProgressDots> OuterVectors::TakeDots(Dots wanted) {
+  if (device_dots_.empty() || wanted == Dots::kNone) return std::exchange(dots_, {});
+  ProgressDots dots;
+  ops::Copy(device_dots_.buffer(), {&dots, kProgressDots, DType::kF64});
+  ops::Zero(device_dots_.buffer());
+  RETURN_IF_ERROR(LinkedDevice()->Wait(CurrentQueue()));
+  return dots;
+}
+
+void OuterVectors::SweepChunk(int piece, const SweptChunk& chunk, Buffer x,
+                              const Progress* progress, const Restart* restart) {
+  const Range& range = chunk.elements;
+  const SweptVectors vectors{x, StartOf(range), outer_.anchor(range)};
+  const Buffer d = chunk.scratch;
+  if (restart == nullptr) {
+    const Buffer b = progress->dots == Dots::kWithMomentum ? MomentumOf(range) : Buffer();
+    chunk.dots->Add(FusedProgress(vectors, progress->scale, b));
+    return;
+  }
+  if (progress == nullptr) {
+    FusedRestart(vectors, restart->own_share, d);
+  } else {
+    chunk.dots->dd += FusedProgressAndRestart(vectors, progress->scale, restart->own_share, d);
+  }
+  if (rounding_.rounds_any()) {
+    rounding_.Round(range, vectors.start);
+    ops::Copy(vectors.start, x);
+  }
+  if (restart->row_weights != nullptr) restart->row_weights->ApplyTo(chunk.tensor, range, d);
+  average_->EncodeChunk(piece, range, chunk.message_offset, d, restart->forgets_errors,
+                        {EndOf(vectors.start), EndOf(x), EndOf(vectors.anchor)});
+}
+
+absl::Status OuterVectors::SweepByChunks(int piece, const Progress* progress,
+                                         const Restart* restart) {
+  const Range& whole = pieces_->range(piece);
+  Buffer x = Scratch(piece);
+  if (progress != nullptr || x_.place == Place::kHost) {
+    ASSIGN_OR_RETURN(x, LoadX(piece));
+  }
+  dots_.Add(sweeps_->Sweep(piece, [&](const SweptChunk& chunk) {
+    SweepChunk(piece, chunk, PartOf(x, whole, chunk.elements), progress, restart);
+  }));
+  // Unlike the scratch vector, s_i has zeros between the tensors.
+  const bool stores = restart != nullptr && x_.place != Place::kHost;
+  return stores ? StoreX(piece, StartOf(whole)) : absl::OkStatus();
+}
+
+absl::Status OuterVectors::SweepWholePiece(int piece, const Progress* progress,
+                                           const Restart* restart) {
+  const Range& range = pieces_->range(piece);
+  if (progress != nullptr) {
+    ASSIGN_OR_RETURN(const Buffer x, LoadX(piece));
+    SubtractX(range, x, progress->scale);
+    AddDotsOfPiece(piece, progress->dots);
+  }
+  if (restart == nullptr) return absl::OkStatus();
+  const Buffer d = Scratch(piece);
+  RestartFrom(range, restart->own_share, d);
+  RETURN_IF_ERROR(outer_.Move(StartOf(range), x_.Slice(range.offset, range.count)));
+  if (restart->row_weights != nullptr) RETURN_IF_ERROR(restart->row_weights->Apply(piece, d));
+  if (restart->forgets_errors) average_->ForgetErrorsOf(piece);
+  if (average_->chunkwise() != nullptr) return average_->Encode(restart->round, piece, d);
+  return average_->Begin(restart->round, piece, d);
+}
+
+absl::StatusOr<ProgressDots> OuterVectors::Sweep(const Turn& turn, const Progress* progress,
+                                                 const Restart* restart) {
+  for (const int piece : pieces_->Of(turn)) {
+    RETURN_IF_ERROR(by_chunks() ? SweepByChunks(piece, progress, restart)
+                                : SweepWholePiece(piece, progress, restart));
+  }
+  return TakeDots(progress == nullptr ? Dots::kNone : progress->dots);
+}
+
+absl::StatusOr<ProgressDots> OuterVectors::TakeProgress(const Turn& turn,
+                                                        const Progress& progress) {
+  return Sweep(turn, &progress, nullptr);
+}
+
+void OuterVectors::DiscardProgress(const Turn& turn) {
+  for (const int piece : pieces_->Of(turn)) ops::Zero(StartOf(pieces_->range(piece)));
+}
+
+absl::Status OuterVectors::RestartInterval(const Turn& turn, const Restart& restart) {
+  return Sweep(turn, nullptr, &restart).status();
+}
+
+absl::StatusOr<ProgressDots> OuterVectors::TakeProgressAndRestart(const Turn& turn,
+                                                                  const Progress& progress,
+                                                                  const Restart& restart) {
+  return Sweep(turn, &progress, &restart);
+}
+
+absl::Status OuterVectors::ReceiveMean(int piece, double scale, double momentum) {
+  const bool is_encoded = average_->chunkwise() != nullptr;
+  RETURN_IF_ERROR(is_encoded ? average_->EndEncoded(piece) : average_->End(piece));
+  if (!average_->counted_any(piece)) return absl::OkStatus();
+  if (!by_chunks()) {
+    if (is_encoded) RETURN_IF_ERROR(average_->DecodeTo(piece, Scratch(piece)));
+    outer_.Take(pieces_->range(piece), Scratch(piece), scale, momentum);
+    return absl::OkStatus();
+  }
+  std::atomic<bool> is_damaged{false};
+  sweeps_->Sweep(piece, [&](const SweptChunk& chunk) {
+    const Range& range = chunk.elements;
+    const void* upcoming[2] = {EndOf(outer_.anchor(range))};
+    if (momentum != 0) upcoming[1] = EndOf(MomentumOf(range));
+    const UpcomingChunks used(upcoming, momentum == 0 ? 1 : 2);
+    if (average_->DecodeChunk(piece, chunk.message_offset, chunk.scratch, used)) {
+      outer_.Take(range, chunk.scratch, scale, momentum);
+    } else {
+      is_damaged = true;
+    }
+  });
+  // The compressor's own error names the tensor.
+  return is_damaged ? average_->DecodeTo(piece, Scratch(piece)) : absl::OkStatus();
+}
+
+absl::Status OuterVectors::VisitMean(int piece, double scale, double momentum, bool repeats,
+                                     StateVisitor* visitor) {
+  RETURN_IF_ERROR(average_->VisitMean(piece, Scratch(piece), repeats, visitor));
+  if (repeats) outer_.Take(pieces_->range(piece), Scratch(piece), scale, momentum);
+  return absl::OkStatus();
+}
+
+absl::Status OuterVectors::ApplyMean(const Turn& turn) {
+  for (const int piece : pieces_->Of(turn)) {
+    const Range& whole = pieces_->range(piece);
+    ASSIGN_OR_RETURN(const Buffer x, LoadX(piece));
+    if (by_chunks()) {
+      sweeps_->Sweep(piece, [&](const SweptChunk& chunk) {
+        const Range& range = chunk.elements;
+        if (rounding_.rounds_any()) return ApplyMeanTo(range, PartOf(x, whole, range));
+        FusedApplyMean({PartOf(x, whole, range), StartOf(range), outer_.anchor(range)});
+      });
+    } else {
+      ApplyMeanTo(whole, x);
+    }
+    RETURN_IF_ERROR(StoreX(piece, x));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status OuterVectors::ResetToAnchor() {
+  const Range all{0, x_.count};
+  ops::Copy(outer_.anchor(all), start());
+  rounding_.Round(all, start());
+  return outer_.Move(start(), x_);
+}
+
+double OuterVectors::NormOfAnchor() const {
+  const Buffer anchor = outer_.anchor({0, x_.count});
+  return std::sqrt(ops::Dot(anchor, anchor));
+}
+
+}  // namespace starling

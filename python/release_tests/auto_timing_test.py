@@ -1,0 +1,134 @@
+"""What method="auto" measures, on a fake clock and a link of known delay, and what it says."""
+
+import types
+import unittest
+from unittest import mock
+
+import apis  # noqa: F401 (It finds `workers`.)
+import starling
+import torch
+from starling._comm._process_group_communicator import ProcessGroupCommunicator
+from starling._loop.engine import _auto_report, _auto_timing
+from starling._loop.engine._auto_choice import Job
+from starling._loop.engine._session import Session
+from starling._loop.engine._stepper import Stepper
+from torch import nn
+from workers import on
+
+PASSES_MS = 90
+UPDATE_MS = 10
+ENCODING_MS = 7
+DECODING_MS = 4
+ROUND_TRIP_MS = 30
+MS_PER_MB = 200_000
+
+
+class FakeMachine:
+    """A clock that only the known costs advance. The engine and its exchanges are real."""
+
+    def __init__(self):
+        self.wall_ms = 0.0
+        self.processor_ms = 0.0
+        self._mb_in_flight = {}  # by session
+        clock = types.SimpleNamespace(
+            perf_counter=lambda: self.wall_ms / 1e3, thread_time=lambda: self.processor_ms / 1e3
+        )
+        mock.patch.object(_auto_timing, "time", clock).start()
+        self._wrap(Stepper, "_end_in_engine", self._end_step)
+        self._wrap(Session, "await_exchange", self._await_exchange)
+        self._wrap(ProcessGroupCommunicator, "sum", self._sum)
+
+    @staticmethod
+    def _wrap(owner, name, around):
+        real = getattr(owner, name)
+        mock.patch.object(owner, name, lambda *args: around(real, *args)).start()
+
+    def compute(self, ms):
+        self.wall_ms += ms
+        self.processor_ms += ms
+
+    def _end_step(self, real, stepper):
+        session = stepper.session
+        earlier_bytes = session.bytes_sent
+        real(stepper)
+        self.compute(UPDATE_MS)
+        if session.engine.mixes():
+            self.compute(ENCODING_MS)
+            self._mb_in_flight[session] = (session.bytes_sent - earlier_bytes) / 1e6
+
+    def _await_exchange(self, real, session):
+        real(session)
+        if mb := self._mb_in_flight.pop(session, 0):
+            self.wall_ms += ROUND_TRIP_MS + mb * MS_PER_MB
+            self.compute(DECODING_MS)
+
+    def _sum(self, real, comm, values):
+        self.wall_ms += ROUND_TRIP_MS
+        return real(comm, values)
+
+
+def measured_jobs(optimizers):
+    """Trains until auto has chosen, and returns what each optimizer has measured."""
+    machine = FakeMachine()
+    net = nn.Sequential(nn.Linear(256, 64, bias=False), nn.Linear(64, 256, bias=False))
+    model = starling.DataParallel(net, method="auto")
+    inners = [
+        torch.optim.SGD(part.parameters(), 0.01) for part in (net if optimizers > 1 else [net])
+    ]
+    with mock.patch.object(Job, "choose", autospec=True, side_effect=Job.choose) as choose:
+        with mock.patch.object(_auto_report, "describe", return_value=[]):
+            for _ in range(8):
+                machine.compute(PASSES_MS)
+                model(torch.randn(2, 256)).sum().backward()
+                for inner in inners:
+                    inner.step()
+                    inner.zero_grad()
+    return [call.args[0] for call in choose.call_args_list]
+
+
+class MeasurementTest(unittest.TestCase):
+    def check(self, job, step_ms, compression_ms, chunks):
+        self.assertAlmostEqual(job.step_ms[0], step_ms)
+        self.assertAlmostEqual(job.compression_ms, compression_ms)
+        self.assertAlmostEqual(job.latency_ms, ROUND_TRIP_MS)
+        self.assertAlmostEqual(job.ms_per_mb, MS_PER_MB, places=3)
+        self.assertEqual(job.exchange_mb, (2 * 256 * 64 / 8 + 8 * chunks) / 1e6)
+
+    @on(2)
+    def test_each_cost_is_booked_as_what_it_is(self):
+        (job,) = measured_jobs(optimizers=1)
+        self.check(job, PASSES_MS + UPDATE_MS, ENCODING_MS + DECODING_MS, chunks=16)
+
+    @on(2)
+    def test_the_optimizers_of_a_model_count_together(self):
+        jobs = measured_jobs(optimizers=2)
+        self.assertEqual(len(jobs), 2)
+        for job in jobs:
+            self.check(job, PASSES_MS + 2 * UPDATE_MS, 2 * (ENCODING_MS + DECODING_MS), chunks=32)
+
+
+def reference_job(**changes):
+    """Two sites with 1 B parameters, steps of 3 s and a link of 500 Mbit/s."""
+    fields = {"step_ms": [3000, 3000], "may_idle": [True, True], "fragments": 16}
+    fields |= {"compression_ms": 0, "latency_ms": 100, "ms_per_mb": 16}
+    return Job(**fields | {"exchange_mb": 130, "model_mb": 4000} | changes)
+
+
+class MessageTest(unittest.TestCase):
+    def test_it_names_what_limits_the_speedup(self):
+        for changes, words in [
+            ({"compression_ms": 20_000}, "limited by the time of compression"),
+            ({"ms_per_mb": 800}, "limited by the link's bandwidth"),
+            ({"latency_ms": 30_000}, "limited by the link's round trip"),
+            ({"step_ms": [3000, 9000]}, "limited by a slower worker"),
+            ({"interval": 64}, "limited by the interval in set="),
+            ({"ms_per_mb": 800, "run_steps": 160}, "No setting pays"),
+            ({"ms_per_mb": 1400}, "A further site will not pay"),
+        ]:
+            self.assertIn(words, " ".join(_auto_report.describe_speedup(reference_job(**changes))))
+        (only_sentence,) = _auto_report.describe_speedup(reference_job())
+        self.assertRegex(only_sentence, r"alone is 1\.8\d\.$")
+
+
+if __name__ == "__main__":
+    unittest.main()

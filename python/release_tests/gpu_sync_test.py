@@ -1,0 +1,181 @@
+"""What a synchronization asks of a GPU, and where method="auto" keeps its outer state."""
+
+import contextlib
+import functools
+import io
+import json
+import pathlib
+import unittest
+import warnings
+from unittest import mock
+
+import gpus  # noqa: F401
+
+# isort: split
+import apis
+import site_jobs
+import starling
+import torch
+import torch.distributed as dist
+import workers
+from fake_times import pretend
+from starling._cli import _gpu_doctor
+from starling._gpu import _compressors, _device
+from starling._loop.engine._session import Session
+from sync_counts import Setup, count, tiny_llama
+from torch import nn
+
+STEPS = 14
+_MEGABYTE = 1 << 20
+
+
+class CountsTest(unittest.TestCase):
+    def test_a_model_of_a_billion_parameters_takes_few_launches_and_no_blocking_copies(self):
+        counts = count(Setup(tiny_llama(), interval=1, first_step=9))
+        self.assertLess(counts["operations"], 6000)
+        self.assertLess(counts["host_waits"], 10)
+        self.assertLess(counts["blocking_bytes"], 0.1)
+
+    def test_more_tensors_add_no_launches_and_replicas_hold_the_state_once(self):
+        def counted(tensors):
+            shapes = tensors * [(48 // tensors, 301)]
+            options = {"offload": False, "has_adam": True, "first_step": 8}
+            return count(Setup(shapes, "methods/slow_link", 1, gpus=2, **options))
+
+        few, many = counted(2), counted(24)
+        for name in "host_waits", "nccl_kernels":
+            self.assertEqual(many[name], few[name])
+        self.assertLess(many["operations"], 1.5 * few["operations"])
+        self.assertLess(many["held_bytes"], 0.65 * 20)
+
+
+def ragged_net(dtype=torch.float32):
+    torch.manual_seed(0)
+    model = nn.Sequential(nn.Linear(5, 97), nn.Tanh(), nn.Linear(97, 91), nn.Linear(91, 3))
+    return model.to("cuda", dtype)
+
+
+def limit_memory(free_bytes):
+    total = torch.cuda.mem_get_info()[1]
+    torch.cuda.set_per_process_memory_fraction((torch.cuda.memory_reserved() + free_bytes) / total)
+
+
+def site(folder, dtype=torch.float32, during=lambda step: None, **options):
+    """Returns where the state was after each step, the own weights and the average."""
+    _compressors._SLAB = 4096
+    pretend(exchange_steps=0.1)
+    settings = {"mixing.every_steps": 8, "algorithm.config.delay": 2, "min_workers": 2}
+    model = starling.DataParallel(
+        ragged_net(dtype), method="auto", site=folder, set=settings, **options
+    )
+    optimizer = apis.adamw(model)
+    places = []
+    place_state = Session.place_state
+
+    def recording(session, has_trained):
+        place_state(session, has_trained)
+        places.append(session.is_state_on_gpu())
+
+    with mock.patch.object(Session, "place_state", recording), warnings.catch_warnings():
+        warnings.filterwarnings("error", ".*models differ")
+        for step in model.steps(2 * STEPS):
+            during(step)
+            workers.loss(model, step, model.worker).backward()
+            optimizer.step()
+            optimizer.zero_grad()
+    own = workers.flat(model).cpu()
+    model.average()
+    return places, own, workers.flat(model).cpu()
+
+
+def two_sites(first, second, processes=1):
+    with site_jobs.sites(2) as sites:
+        for number, options in enumerate([first, second]):
+            work = functools.partial(site, sites.folder(number), **options)
+            sites.start(str(number), 1 if number else processes, work)
+        return [sites.results(str(number))[0] for number in range(2)]
+
+
+class PlacementTest(unittest.TestCase):
+    def test_the_gpu_and_the_host_give_the_same_bits_also_if_sites_differ(self):
+        for dtype, processes in (torch.float32, 1), (torch.bfloat16, 2):
+            on_host = {"offload": True, "dtype": dtype}
+            expected = two_sites(on_host, on_host, processes)
+            found = two_sites({"dtype": dtype}, on_host, processes)
+            self.assertEqual(found[0][0], 3 * [False] + (2 * STEPS - 3) * [True])
+            self.assertFalse(any(found[1][0]))
+            for (_, *weights), (_, *wanted) in zip(found, expected, strict=True):
+                torch.testing.assert_close(weights, wanted, rtol=0, atol=0)
+            workers.assert_same(found[0][2], found[1][2], 0)
+
+    def test_the_state_leaves_a_gpu_that_has_no_room_or_loses_it(self):
+        def has_no_room(step):
+            if step == 2:
+                limit_memory(0)
+
+        def grows(step):
+            if step == STEPS:
+                limit_memory(20 * _MEGABYTE)
+                torch.empty(20 * _MEGABYTE, dtype=torch.uint8, device="cuda")
+
+        never, for_a_while = two_sites({"during": has_no_room}, {"during": grows})
+        self.assertFalse(any(never[0]))
+        self.assertEqual(for_a_while[0][STEPS - 1 : STEPS + 2], [True, True, False])
+        workers.assert_same(never[2], for_a_while[2], 0)
+
+    def test_a_failed_allocation_moves_the_state_or_keeps_it_on_the_host(self):
+        def script_fails(step):
+            if step == STEPS:
+                with contextlib.redirect_stderr(io.StringIO()) as errors:
+                    with self.assertRaises(torch.OutOfMemoryError):
+                        torch.empty(1 << 50, dtype=torch.uint8, device="cuda")
+                self.assertIn("pass offload=True", errors.getvalue())
+
+        def starling_fails(step):
+            if step == 0:
+                failures = [mock.DEFAULT] * 4 + [torch.OutOfMemoryError()]
+                mock.patch.object(
+                    _device, "allocate", wraps=_device.allocate, side_effect=failures
+                ).start()
+
+        moved, stayed = two_sites({"during": script_fails}, {"during": starling_fails})
+        self.assertEqual(moved[0][STEPS - 1 : STEPS + 2], [True, True, False])
+        self.assertFalse(any(stayed[0]))
+        workers.assert_same(moved[2], stayed[2], 0)
+
+    def test_a_site_on_the_host_notices_another_anchor_on_a_gpu(self):
+        def corrupts(step):
+            if step == 0:
+                sum_words = _device._OPERATIONS["sum_words"]
+
+                def flips_a_bit_first(numbers, anchor, total):
+                    anchor.view(torch.int32)[7] ^= 1
+                    sum_words(numbers, anchor, total)
+
+                _device._OPERATIONS["sum_words"] = flips_a_bit_first
+
+        with self.assertRaisesRegex(AssertionError, "models differ"):
+            two_sites({"during": corrupts}, {"offload": True})
+
+
+class DoctorTest(unittest.TestCase):
+    @workers.on(1)
+    def test_it_predicts_the_interval_from_a_timed_synchronization(self):
+        dist.destroy_process_group()
+        job = ["--gpu", "--parameters=1e5", "--step_seconds=100"]
+        intervals = []
+        for mbit in 100, 0.00004:
+            with contextlib.redirect_stdout(io.StringIO()) as printed:
+                self.assertEqual(_gpu_doctor.main([*job, f"--mbit={mbit}"]), 0)
+            self.assertIn("expected speed-up", printed.getvalue())
+            report = json.loads(pathlib.Path("starling-gpu-report.json").read_text())
+            on_gpu, on_host = report["predictions"].values()
+            self.assertGreater(on_gpu["gpu_bytes"], 16e5)
+            self.assertEqual(on_host["gpu_bytes"], 0)
+            intervals.append(on_gpu["interval"])
+        self.assertEqual(intervals[0], 1)
+        self.assertGreater(intervals[1], 15)
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,107 @@
+"""Counts what one synchronization asks of an emulated GPU. Import `gpus` first.
+
+The model has TinyLlama's tensors at a 256th of their sizes, and the limits on slabs shrink
+likewise. So the counts are those of 1.1 B parameters.
+"""
+
+import collections
+import dataclasses
+import functools
+from unittest import mock
+
+import aten_on_cpu
+import gpus
+import site_jobs
+import starling
+import torch
+from starling._gpu import _compressors, _device
+from torch import nn
+from torch.distributed.fsdp import fully_shard
+
+SCALE = 256
+_MATRICES = [(128, 128), (16, 128), (16, 128), (128, 128), (352, 128), (352, 128), (128, 352)]
+
+
+def tiny_llama(layers=22):
+    return [(2000, 128), *layers * [*_MATRICES, (8,), (8,)], (8,), (2000, 128)]
+
+
+@dataclasses.dataclass(frozen=True)
+class Setup:
+    """The first of two sites."""
+
+    shapes: list[tuple[int, ...]]
+    method: str = "auto"
+    interval: int = 2
+    gpus: int = 1
+    is_sharded: bool = False
+    dtype: torch.dtype = torch.float32
+    offload: bool | None = None
+    has_adam: bool = False
+    first_step: int = 16  # of the interval that is counted; auto has then chosen
+
+
+def _count_blocking_bytes(counter):
+    check = aten_on_cpu._Call.check_and_count
+
+    def check_and_count(call, arguments):
+        if call._name == "copy_" and call._of_host and not any(arguments[2:]):
+            counter["blocking_bytes"] += min(arguments[0].nbytes, arguments[1].nbytes)
+        check(call, arguments)
+
+    mock.patch.object(aten_on_cpu._Call, "check_and_count", check_and_count).start()
+
+
+def _counts_during(work, extra):
+    before = gpus.counts() + extra
+    work()
+    counts = gpus.counts() + extra
+    counts.subtract(before)
+    return counts
+
+
+def _work(setup, folder):
+    _device._CHUNK //= SCALE
+    _compressors._SLAB //= SCALE
+    extra = collections.Counter()
+    _count_blocking_bytes(extra)
+    model = nn.Module()
+    model.tensors = nn.ParameterList(torch.full(shape, 0.01) for shape in setup.shapes)
+    size = sum(tensor.numel() for tensor in model.parameters())
+    model.to("cuda", setup.dtype)
+    if setup.is_sharded:
+        fully_shard(model)
+    elif setup.gpus > 1:
+        model = nn.parallel.DistributedDataParallel(model, init_sync=False)
+    torch.manual_seed(sum(folder.encode()))
+    for parameter in model.parameters():
+        parameter.grad = torch.randn_like(parameter)
+    kind = torch.optim.Adam if setup.has_adam else torch.optim.SGD
+    inner = kind(model.parameters(), 0.01, foreach=True)
+    inner.step()
+    plain_step = _counts_during(inner.step, extra)
+    plain_bytes = torch.cuda.memory_stats()["requested_bytes.all.current"]
+    settings = {"mixing.every_steps": setup.interval, "min_workers": 2}
+    settings["mixing.grace_seconds"] = 600
+    if setup.method == "auto":
+        settings["algorithm.config.delay"] = max(1, setup.interval // 16)
+    options = {"set": settings, "site": folder, "offload": setup.offload}
+    optimizer = starling.Optimizer(model, setup.method, inner, **options)
+    counts = collections.Counter()
+    for step in optimizer.steps(setup.first_step + setup.interval):
+        of_step = _counts_during(optimizer.step, extra)
+        if step >= setup.first_step:
+            counts.update(of_step)
+            counts.subtract(plain_step)
+    counts["held_bytes"] = torch.cuda.memory_stats()["requested_bytes.all.current"] - plain_bytes
+    optimizer.close()
+    return {name: count / size if "bytes" in name else count for name, count in counts.items()}
+
+
+def count(setup):
+    """Returns the counts of the first GPU beyond plain steps. Bytes are per parameter."""
+    with site_jobs.sites(2) as sites:
+        for site in range(2):
+            work = functools.partial(_work, setup, sites.folder(site))
+            sites.start(str(site), setup.gpus, work)
+        return collections.Counter(sites.results("0")[0])

@@ -1,0 +1,118 @@
+"""Moves a site's outer state to the GPU where it fits, for method="auto" without offload=.
+
+Each process decides alone, because the host and the GPU compute the same bits.
+"""
+
+import functools
+import sys
+import weakref
+from typing import Protocol
+
+import torch
+
+from starling import _torch_internals
+from starling._gpu import _compressors
+
+# The optimizer's state exists from the second step on, and the third shows what caching adds.
+_STEPS_UNTIL_PEAK = 3
+_WORKSPACE_VECTORS = 5  # the temporaries of a slab, in vectors of its size
+_SCRATCH_SHARE = 1 / 8  # of a vector
+
+
+class MovableState(Protocol):
+    """The outer state of one process, which begins on the host whenever its engine restarts."""
+
+    def outer_vector_sizes(self) -> list[int]: ...
+    def is_state_on_gpu(self) -> bool: ...
+    def move_state(self, to_gpu: bool) -> None: ...
+
+
+_placements: "weakref.WeakSet[StatePlacement]" = weakref.WeakSet()
+
+
+def _advise_on_failed_allocation(*_: int) -> None:
+    for placement in _placements:
+        placement.note_failed_allocation()
+
+
+@functools.cache
+def _observe_failed_allocations() -> None:
+    _torch_internals.on_gpu_out_of_memory(_advise_on_failed_allocation)
+
+
+def gpu_bytes(vectors: list[int], item_size: int) -> int:
+    """Returns what a state with vectors of these sizes takes on the GPU, with its temporaries."""
+    largest = max(vectors, default=0)
+    elements = sum(vectors) + _SCRATCH_SHARE * largest
+    return int(item_size * elements) + _workspace_bytes(largest, item_size)
+
+
+def _workspace_bytes(elements: int, item_size: int) -> int:
+    return _WORKSPACE_VECTORS * item_size * min(elements, _compressors.wide_slab())
+
+
+class StatePlacement:
+    """Watches the peak of one GPU's memory, and takes at most half of what that leaves free."""
+
+    def __init__(self, device: torch.device, item_size: int) -> None:
+        self._device = device
+        self._item_size = item_size
+        self._trained_steps = 0
+        self._peak = 0  # The script may reset torch's own.
+        self._is_decided = False
+        self._has_failed = False
+        self._is_allocating = False
+        self.is_on_gpu = False
+        _placements.add(self)
+
+    def note_failed_allocation(self) -> None:
+        if self.is_on_gpu and not (self._has_failed or self._is_allocating):
+            # A warning might raise, inside torch's allocator.
+            print(
+                'starling: the GPU is out of memory, and method="auto" keeps its outer state '
+                "there. If the script cannot go on, pass offload=True",
+                file=sys.stderr,
+                flush=True,
+            )
+            self._has_failed = True
+
+    def _free_at_peak(self) -> int:
+        device = self._device
+        self._peak = max(self._peak, torch.cuda.max_memory_reserved(device))
+        free, total = torch.cuda.mem_get_info(device)
+        allowed = int(total * torch.cuda.get_per_process_memory_fraction(device))
+        return min(free + torch.cuda.memory_reserved(device), allowed) - self._peak
+
+    def before_update(self, state: MovableState, has_trained: bool, mixes: bool) -> None:
+        """Moves the state if need be. The step's backward pass has ended."""
+        self._trained_steps += has_trained
+        if not mixes or self._trained_steps < _STEPS_UNTIL_PEAK:
+            return
+        if self._is_decided and not self.is_on_gpu:
+            return
+        vectors = state.outer_vector_sizes()
+        needed = gpu_bytes(vectors, self._item_size)
+        if self._is_decided:  # The job's growth has used up half of the reserve, or more.
+            self.is_on_gpu = not self._has_failed and self._free_at_peak() >= needed / 2
+        else:
+            self._is_decided = True
+            self.is_on_gpu = 0 < needed <= self._free_at_peak() / 2
+            _observe_failed_allocations()
+        if self.is_on_gpu:
+            self.is_on_gpu = self._make_room(state, max(vectors, default=0))
+        if not self.is_on_gpu:
+            state.move_state(to_gpu=False)
+
+    def _make_room(self, state: MovableState, elements: int) -> bool:
+        """Returns whether the state is on the GPU, and torch has cached the turn's temporaries."""
+        self._is_allocating = True
+        try:
+            if not state.is_state_on_gpu():
+                state.move_state(to_gpu=True)
+            size = _workspace_bytes(elements, self._item_size)
+            torch.empty(size, dtype=torch.uint8, device=self._device)
+        except torch.cuda.OutOfMemoryError:
+            return False
+        finally:
+            self._is_allocating = False
+        return True

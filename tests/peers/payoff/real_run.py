@@ -1,0 +1,235 @@
+"""Measures the speed-up in wall time of two sites over one, with no cost left out.
+
+    PYTHON -m tests.peers.payoff.real_run --data=DATA [--corpora same different] [--links 21 336]
+        [--arms auto powersgd2 torchft_streaming] [--minutes 10]
+
+It needs root, iproute2 and two quiet cores. Each site has one core, and trains a GPT of 3.2 M
+parameters on Shakespeare and English captions. With different corpora, a site has only one of the
+two. The link has a round trip of 100 ms, and --links are the steps in which it sends the float32
+model. The clock runs from before the model is wrapped to the end of the final average.
+
+The speed-up is the time that one site needs for the same test loss, over the time taken. That site
+has all data. It trains for several lengths, each with its own schedule and the best of --rates, and
+the time is interpolated between them. Two sites use --rate. Runs that --results holds are not
+repeated, so name a new file after a change to Starling.
+"""
+
+import argparse
+import functools
+import itertools
+import json
+import math
+import os
+import statistics
+import tempfile
+import time
+from pathlib import Path
+
+from torch.nn.utils import vector_to_parameters
+
+from tests.peers.payoff.arms import ARMS, DEFAULT_AUTO
+from tests.peers.payoff.loss_over_time import Outcome, calibrate, whole_periods
+from tests.peers.payoff.models import LargerGpt
+from tests.peers.payoff.network import DistantNetwork
+from tests.peers.payoff.sites import FORK, Sites
+from tests.peers.payoff.tasks import (
+    SHAKESPEARE,
+    add_data_flag,
+    as_tensor,
+    read_captions,
+    read_data,
+    split_sources,
+)
+from tests.peers.payoff.timed_training import Plan, TimedTraining
+from tests.peers.payoff.training import Task, configure_torch, evaluate
+
+_ARMS = {**ARMS, "auto": DEFAULT_AUTO}
+_ROUND_TRIP_SECONDS = 0.1
+_PILOT_STEPS = 40
+
+
+class TwoCorpora(Task):
+    """A GPT of 3.2 M parameters from scratch."""
+
+    batch = 12
+    sources = 2
+
+    def __init__(self, args):
+        texts = read_data(args, SHAKESPEARE), read_captions(args, "en")
+        corpora = [as_tensor(text).long().clamp(max=127) for text in texts]
+        self.train, self.test = split_sources(corpora, context=32, test_size=2048)
+
+    def net(self):
+        return LargerGpt(width=256)
+
+
+def run_site(arm, plan, site, core):
+    os.sched_setaffinity(0, {core})
+    training = TimedTraining(plan, site, slowness=1)
+    begin = time.monotonic()
+    trace = arm.run(training)
+    start_seconds = time.monotonic() - begin - trace.end
+    trace.step_ends = {step: start_seconds + end for step, end in trace.step_ends.items()}
+    trace.end += start_seconds
+    trace.snapshots = {trace.end: [*trace.snapshots.values()][-1]}
+    return trace
+
+
+def run_side_by_side(arm, plans, bytes_per_second):
+    """Runs one plan on each of the first cores, and returns the sites' traces and the first log."""
+    network = DistantNetwork(len(plans), bytes_per_second, _ROUND_TRIP_SECONDS)
+    cores = sorted(os.sched_getaffinity(0))
+    with tempfile.TemporaryDirectory(prefix="real") as folder:
+        sites = Sites(network, Path(folder), timeout_seconds=24 * 3600)
+        try:
+            if arm.uses_starling:
+                sites.write_site_folders(arm.sites)
+            for site, plan in enumerate(plans):
+                work = functools.partial(run_site, arm, plan, site % arm.sites, cores[site])
+                sites.start(site, work)
+            while not sites.have_ended(len(plans)):
+                sites.check_alive()
+                time.sleep(1)
+            return Outcome([sites.result(site) for site in range(len(plans))], sites.log(0))
+        finally:
+            sites.close()
+            network.close()
+
+
+class Experiment:
+    """Trains the runs that a results file lacks."""
+
+    def __init__(self, args):
+        self._args = args
+        self._task = TwoCorpora(args)
+        self._model_bytes = sum(tensor.nbytes for tensor in self._task.net().parameters())
+        lines = args.results.read_text().splitlines() if args.results.exists() else []
+        self._results = {tuple(row["run"]): row for row in map(json.loads, lines)}
+        self.step_seconds = self._measure_step()
+        self.steps = round(60 * args.minutes / self.step_seconds)
+
+    def _record(self, run, **figures):
+        self._results[run] = {"run": run, **figures}
+        with self._args.results.open("a") as file:
+            print(json.dumps(self._results[run]), file=file)
+
+    def _plan(self, steps, lr, sites, has_all_sources=True):
+        start = FORK.Barrier(sites)
+        return Plan(self._task, steps, lr, self._args.seed, 0, start, has_all_sources)
+
+    def _loss(self, trace):
+        net = self._task.net()
+        vector_to_parameters(trace.snapshots[trace.end], net.parameters())
+        return evaluate(self._task, net)
+
+    def _measure_step(self):
+        run = ("step",)
+        if run not in self._results:
+            plans = [self._plan(_PILOT_STEPS, self._args.rate, 1) for _ in range(2)]
+            ends = run_side_by_side(ARMS["alone"], plans, 1).traces[0].step_ends.values()
+            seconds = statistics.median(b - a for a, b in itertools.pairwise(ends))
+            self._record(run, seconds=seconds)
+        return self._results[run]["seconds"]
+
+    def alone(self):
+        """Returns the seconds and the loss of one site, for each length with its best rate."""
+        args = self._args
+        by_length = [
+            [("alone", round(length * self.steps), lr, args.seed) for lr in args.rates]
+            for length in sorted(args.lengths)
+        ]
+        missing = [run for runs in by_length for run in runs if run not in self._results]
+        for first in range(0, len(missing), 2):
+            pair = missing[first : first + 2]
+            plans = [self._plan(steps, lr, 1) for _, steps, lr, _ in pair]
+            traces = run_side_by_side(ARMS["alone"], plans, 1).traces
+            for run, trace in zip(pair, traces, strict=True):
+                self._record(run, seconds=trace.end, loss=self._loss(trace))
+        rows = ([self._results[run] for run in runs] for runs in by_length)
+        return [min(of_length, key=lambda row: row["loss"]) for of_length in rows]
+
+    def two_sites(self, name, corpora, link_steps):
+        args = self._args
+        run = name, corpora, link_steps, self.steps, args.rate, args.seed
+        if run in self._results:
+            return self._results[run]
+        arm = _ARMS[name]
+
+        def train(steps):
+            plan = self._plan(steps, args.rate, 2, has_all_sources=corpora == "same")
+            rate = self._model_bytes / (link_steps * self.step_seconds)
+            return run_side_by_side(arm, [plan, plan], rate)
+
+        steps = self.steps
+        if not arm.uses_starling:  # It gets as many steps as fit into the same time.
+            steps = calibrate(arm, train(whole_periods(arm, 10)), 60 * args.minutes)
+        outcome = train(steps)
+        ends = outcome.traces[0].step_ends
+        self._record(
+            run,
+            seconds=outcome.seconds,
+            loss=self._loss(outcome.traces[0]),
+            steps=steps,
+            start_seconds=ends[min(ends)],
+            average_seconds=outcome.traces[0].end - ends[max(ends)],
+            messages=[line for line in outcome.log.splitlines() if "starling:" in line],
+        )
+        return self._results[run]
+
+
+def describe_speedup(alone, result):
+    """Interpolates the logarithm of one site's time, linearly in the loss."""
+    for shorter, longer in itertools.pairwise(alone):
+        if longer["loss"] <= result["loss"] <= shorter["loss"]:
+            share = (shorter["loss"] - result["loss"]) / (shorter["loss"] - longer["loss"])
+            seconds = shorter["seconds"] * math.pow(longer["seconds"] / shorter["seconds"], share)
+            return f"{seconds / result['seconds']:.2f}"
+    if result["loss"] < alone[-1]["loss"]:
+        return f"above {alone[-1]['seconds'] / result['seconds']:.2f}"
+    return f"below {alone[0]['seconds'] / result['seconds']:.2f}"
+
+
+def parse_arguments():
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    add_data_flag(parser)
+    add = parser.add_argument
+    pairs = [name for name, arm in _ARMS.items() if arm.slowness == (1, 1)]
+    add("--arms", nargs="*", choices=pairs, default=["auto"])
+    add("--corpora", nargs="+", choices=["same", "different"], default=["same", "different"])
+    add("--links", nargs="+", type=int, default=[21, 336])
+    add("--minutes", type=float, default=10)
+    add("--lengths", nargs="*", type=float, default=[1, 1.4, 2], help="of one site, in those")
+    add("--rates", nargs="+", type=float, default=[1e-3, 2e-3], help="that one site tries")
+    add("--rate", type=float, default=2e-3, help="of two sites")
+    add("--seed", type=int, default=1)
+    add("--results", type=Path, default="real_run.jsonl")
+    return parser.parse_args()
+
+
+def main():
+    args = parse_arguments()
+    if len(os.sched_getaffinity(0)) < 2:
+        raise SystemExit("this needs two cores")
+    configure_torch()
+    experiment = Experiment(args)
+    print(f"A step takes {experiment.step_seconds:.3f} s.", flush=True)
+    alone = experiment.alone()
+    for row in alone:
+        _, steps, lr, _ = row["run"]
+        print(f"alone, {steps} steps at {lr:g}: {row['seconds']:.0f} s, loss {row['loss']:.4f}")
+    for name, corpora, link in itertools.product(args.arms, args.corpora, args.links):
+        result = experiment.two_sites(name, corpora, link)
+        speedup = describe_speedup(alone, result) if alone else "unknown"
+        print(
+            f"{name}, {corpora} corpora, a link of {link} steps: {result['steps']} steps in "
+            f"{result['seconds']:.0f} s, loss {result['loss']:.4f}, speed-up {speedup}",
+            *result["messages"],
+            sep="\n  ",
+            flush=True,
+        )
+
+
+if __name__ == "__main__":
+    main()
