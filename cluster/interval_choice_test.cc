@@ -35,7 +35,7 @@ TEST(IntervalChoice, CountsTheCompressorsTime) {
   problem.compression_ms = 1000;
   EXPECT_EQ(ChooseInterval(problem).interval, 9);
   EXPECT_EQ(ChooseInterval(problem).delay, 1);
-  EXPECT_DOUBLE_EQ(ChooseInterval(problem).goodput, 27.0 / 28);
+  EXPECT_DOUBLE_EQ(ChooseInterval(problem).goodput, 27.0 / 28.6);  // with the delayed correction
 }
 
 TEST(IntervalChoice, GivesFragmentsAsManyTurnsAsTheLatencyAllows) {

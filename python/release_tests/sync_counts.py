@@ -7,6 +7,8 @@ likewise. So the counts are those of 1.1 B parameters.
 import collections
 import dataclasses
 import functools
+from collections.abc import Callable
+from typing import Any
 from unittest import mock
 
 import aten_on_cpu
@@ -18,12 +20,14 @@ from starling._gpu import _compressors, _device
 from torch import nn
 from torch.distributed.fsdp import fully_shard
 
+Counts = collections.Counter[str]
+
 SCALE = 256
 _MATRICES = [(128, 128), (16, 128), (16, 128), (128, 128), (352, 128), (352, 128), (128, 352)]
 
 
-def tiny_llama(layers=22):
-    return [(2000, 128), *layers * [*_MATRICES, (8,), (8,)], (8,), (2000, 128)]
+def tiny_llama() -> list[tuple[int, ...]]:
+    return [(2000, 128), *22 * [*_MATRICES, (8,), (8,)], (8,), (2000, 128)]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -41,10 +45,10 @@ class Setup:
     first_step: int = 16  # of the interval that is counted; auto has then chosen
 
 
-def _count_blocking_bytes(counter):
+def _count_blocking_bytes(counter: Counts) -> None:
     check = aten_on_cpu._Call.check_and_count
 
-    def check_and_count(call, arguments):
+    def check_and_count(call: Any, arguments: tuple[Any, ...]) -> None:
         if call._name == "copy_" and call._of_host and not any(arguments[2:]):
             counter["blocking_bytes"] += min(arguments[0].nbytes, arguments[1].nbytes)
         check(call, arguments)
@@ -52,18 +56,18 @@ def _count_blocking_bytes(counter):
     mock.patch.object(aten_on_cpu._Call, "check_and_count", check_and_count).start()
 
 
-def _counts_during(work, extra):
+def _counts_during(work: Callable[[], object], extra: Counts) -> Counts:
     before = gpus.counts() + extra
     work()
-    counts = gpus.counts() + extra
+    counts: Counts = gpus.counts() + extra
     counts.subtract(before)
     return counts
 
 
-def _work(setup, folder):
+def _work(setup: Setup, folder: str) -> dict[str, float]:
     _device._CHUNK //= SCALE
     _compressors._SLAB //= SCALE
-    extra = collections.Counter()
+    extra = Counts()
     _count_blocking_bytes(extra)
     model = nn.Module()
     model.tensors = nn.ParameterList(torch.full(shape, 0.01) for shape in setup.shapes)
@@ -85,9 +89,10 @@ def _work(setup, folder):
     settings["mixing.grace_seconds"] = 600
     if setup.method == "auto":
         settings["algorithm.config.delay"] = max(1, setup.interval // 16)
-    options = {"set": settings, "site": folder, "offload": setup.offload}
-    optimizer = starling.Optimizer(model, setup.method, inner, **options)
-    counts = collections.Counter()
+    optimizer = starling.Optimizer(
+        model, setup.method, inner, set=settings, site=folder, offload=setup.offload
+    )
+    counts = Counts()
     for step in optimizer.steps(setup.first_step + setup.interval):
         of_step = _counts_during(optimizer.step, extra)
         if step >= setup.first_step:
@@ -98,7 +103,7 @@ def _work(setup, folder):
     return {name: count / size if "bytes" in name else count for name, count in counts.items()}
 
 
-def count(setup):
+def count(setup: Setup) -> Counts:
     """Returns the counts of the first GPU beyond plain steps. Bytes are per parameter."""
     with site_jobs.sites(2) as sites:
         for site in range(2):

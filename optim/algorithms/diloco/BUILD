@@ -25,7 +25,6 @@ plugin_library(
         "outer_vectors.h",
         "overlapped.cc",
         "overlapped_factors.cc",
-        "overlapped_factors.h",
         "parameter_average.cc",
         "parameter_average.h",
         "row_weights.cc",
@@ -40,7 +39,7 @@ plugin_library(
         "weight_rounding.cc",
         "weight_rounding.h",
     ],
-    hdrs = ["screening.h"],
+    hdrs = ["overlapped_factors.h", "screening.h"],
     interface = "//optim:algorithm",
     test_deps = [
         "//comm:communicator",

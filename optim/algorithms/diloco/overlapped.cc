@@ -259,6 +259,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     setting.steps_in_flight = static_cast<double>(timetable.steps_in_flight());
     setting.inner_is_sgd = inner_is_sgd_;
     setting.weights_are_edited = weights_are_edited_;
+    setting.has_16_bit_weights = vectors_.rounds_any();
     return setting;
   }
 

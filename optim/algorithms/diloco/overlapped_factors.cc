@@ -60,6 +60,11 @@ OverlapFactors WithScaledLr(const OverlappedDilocoConfig& config, const OverlapS
     const double total_gain = std::pow(workers, std::clamp(1 / interval, 0.4, 0.5));
     factors.lr_scale = std::min(total_gain / gain, std::max(1.0, total_gain / useful_gain));
     factors.own_share = OwnShare(config, setting, std::clamp(3 / interval, 0.75, 1.0));
+    // Rounding swallows a step that is too short, so the momentum gives way in place of the rate.
+    if (setting.has_16_bit_weights && gain > total_gain) {
+      factors.lr_scale = 1;
+      factors.momentum = 1 - 1 / std::sqrt(gain * total_gain);
+    }
   }
   return factors;
 }

@@ -13,6 +13,7 @@ struct OverlapSetting {
   double steps_in_flight = 1;
   bool inner_is_sgd = false;
   bool weights_are_edited = false;  // between steps
+  bool has_16_bit_weights = false;
 };
 
 // The factors of an exchange, and that on the learning rate until the next one.

@@ -13,6 +13,7 @@
 #include "core/status.h"
 #include "core/test_sample.h"
 #include "gtest/gtest.h"
+#include "optim/algorithms/diloco/overlapped_factors.h"
 #include "optim/engine.h"
 #include "optim/stream_control.h"
 #include "optim/testing/algorithm_testing.h"
@@ -61,6 +62,18 @@ TEST(SlowLink, KeepsItsBitsAcrossBucketsEstimatesAndRestarts) {
   for (run.restart_after = 0; run.restart_after < run.steps; run.restart_after += 3) {
     EXPECT_TRUE(SameBits(Train(run)->x, expected)) << "restart after " << run.restart_after;
   }
+}
+
+TEST(SlowLink, NeverLowersAnAdaptiveRateFor16BitWeights) {
+  built_in::OverlappedDilocoConfig config;
+  config.set_scale_inner_lr(true);
+  config.set_outer_momentum(0.6);
+  OverlapSetting setting{/*workers=*/2, /*interval=*/32, /*steps_in_flight=*/2};
+  const OverlapFactors for_float32 = FactorsFor(config, setting);
+  EXPECT_LT(for_float32.lr_scale, 0.7);
+  setting.has_16_bit_weights = true;
+  EXPECT_EQ(FactorsFor(config, setting).lr_scale, 1);
+  EXPECT_LT(FactorsFor(config, setting).momentum, for_float32.momentum);
 }
 
 // What a script does to its weights after each step.

@@ -16,6 +16,7 @@ _CLONE_NEWNET = 0x40000000
 _CLONE_NEWUTS = 0x04000000
 _SKIPPED = 77
 _QUEUE_SECONDS = 0.25
+_JUMBO_FRAME = 9000  # bytes; the thread that carries the frames takes its time from the sites
 _libc = ctypes.CDLL(None)
 
 
@@ -102,7 +103,7 @@ class DistantNetwork:
             self._namespaces.append(_enter_new_namespace())
             ports.append(wire.open_port(INTERFACE))
             _run(f"ip address add {address(site)}/24 dev {INTERFACE}")
-            _run(f"ip link set {INTERFACE} txqueuelen {wire.LONGEST_QUEUE} up")
+            _run(f"ip link set {INTERFACE} mtu {_JUMBO_FRAME} txqueuelen {wire.LONGEST_QUEUE} up")
         link = wire.Link(round_trip_seconds / 2, 8 * bytes_per_second, queue=_QUEUE_SECONDS)
         self._wire = wire.Wire(ports, link)
 
