@@ -123,7 +123,7 @@ class MessageTest(unittest.TestCase):
             ({"step_ms": [3000, 9000]}, "limited by a slower worker"),
             ({"interval": 64}, "limited by the interval in set="),
             ({"ms_per_mb": 800, "run_steps": 160}, "No setting pays"),
-            ({"ms_per_mb": 1400}, "A further site will not pay"),
+            ({"ms_per_mb": 800}, "A further site will not pay"),
         ]:
             self.assertIn(words, " ".join(_auto_report.describe_speedup(reference_job(**changes))))
         (only_sentence,) = _auto_report.describe_speedup(reference_job())

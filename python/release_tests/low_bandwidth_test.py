@@ -182,11 +182,11 @@ class AutoTest(unittest.TestCase):
 
     @on(2)
     def test_a_resume_keeps_the_choice_and_so_do_the_printed_settings(self):
-        pretend(exchange_steps=0.5, compression_steps=0.79)
+        pretend(exchange_steps=0.5, compression_steps=2)
         loop = auto()
         text = printed_by(loop, range(10))
         settings = ast.literal_eval(re.search(r'"methods/slow_link", set=(\{.*?\})', text)[1])
-        self.assertEqual(settings, {"mixing.every_steps": 20, "algorithm.config.delay": 1})
+        self.assertEqual(settings, {"mixing.every_steps": 21, "algorithm.config.delay": 1})
         with loop.api.averaged(exact=False):
             weights = copy.deepcopy(loop.model.state_dict())
         state = copy.deepcopy(loop.optimizer.state_dict())
@@ -216,7 +216,7 @@ class AutoTest(unittest.TestCase):
         for module in net(), fully_shard(net(), mesh=mesh):
             model = starling.DataParallel(module, method="auto", group=mesh)
             train(model, apis.adamw(model), range(18))
-            self.assertEqual(model.history["choice"][-1]["every_steps"], 4)
+            self.assertEqual(model.history["choice"][-1]["every_steps"], 8)
             with model.averaged(exact=False), torch.no_grad():
                 results.append(loss(model, 0, rank=0))
             model.average()

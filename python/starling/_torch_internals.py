@@ -56,7 +56,7 @@ _MISPLACES = f"{_CHECKPOINT} may mix up the workers' states"
 _NEEDS = [
     ("torch:Tensor", "_version _indices _values", _FAILS),
     ("torch:_C", "_current_autograd_node", "reentrant checkpointing reduces gradients too early"),
-    ("torch:", "_foreach_add_ _foreach_copy_ _foreach_div_ _foreach_sub_ _foreach_zero_", _FAILS),
+    ("torch:", "_foreach_add_ _foreach_div_ _foreach_sub_ _foreach_zero_", _FAILS),
     ("torch:_C", "_storage_Use_Count", "the weights may be held twice"),
     ("torch._dynamo:OptimizedModule.__init__", "_orig_mod", "compiled models cannot resume"),
     ("torch.amp:GradScaler.step", "_step_supports_amp_scaling", "an overflow stops the training"),
@@ -110,6 +110,7 @@ _NEEDS = [
 ]
 if dist.is_available() and dist.is_nccl_available():
     _NEEDS += [
+        ("torch:", "_foreach_copy_", _FAILS),
         ("torch.distributed:ProcessGroupNCCL", "get_error", "NCCL's errors are timeouts"),
         ("torch.distributed:ProcessGroupNCCL", "_add_ephemeral_timeout", "stragglers may be fatal"),
     ]

@@ -16,6 +16,8 @@ from starling._loop.engine import _auto_report, _state_placement
 from starling._loop.engine._auto_choice import Job
 from starling._loop.plan import _auto_request
 
+_MOST_PARAMETERS = 1e13
+_MOST_SITES = 1024
 _WIDTH = 2048
 _ROWS_PER_TENSOR = 4096
 _INTERVAL = 2
@@ -58,6 +60,10 @@ def is_requested(parser: argparse.ArgumentParser, options: argparse.Namespace) -
     given = [options.parameters, options.step_seconds, options.mbit]
     if any(given) and not all(given):
         parser.error("a prediction needs --parameters, --step_seconds and --mbit")
+    if all(given) and (options.parameters > _MOST_PARAMETERS or options.sites > _MOST_SITES):
+        parser.error(
+            f"a prediction takes up to {_MOST_PARAMETERS:g} parameters and {_MOST_SITES} sites"
+        )
     if options.sites < 2 or options.site_gpus < 1 or not 0 <= options.steps < 1 << 50:
         parser.error("--sites is at least 2, --site_gpus at least 1, and --steps a count of steps")
     return all(given)

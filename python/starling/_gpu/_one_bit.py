@@ -45,7 +45,7 @@ def to_message(means: torch.Tensor, is_below: torch.Tensor) -> torch.Tensor:
 
 
 def decode_rows(data: torch.Tensor, weight: float, length: int, dtype: torch.dtype) -> torch.Tensor:
-    head = 2 * dtype.itemsize
+    head = 2 * torch.finfo(dtype).bits // 8
     means = from_bytes(data[..., :head], dtype) * weight
     is_below = unpack(data[..., head:], 1, length).view(torch.bool)
     return torch.where(is_below, means[..., 1:], means[..., :1])

@@ -4,8 +4,8 @@
 
 Sites on loopback train tensors of GPT-2's shapes, with SGD on a fixed gradient. The cost is the
 processor time of an interval beyond that of plain steps. The limit is one sweep that reads and
-writes four float32 vectors, timed by the same processes between their intervals. At an interval of
-2, methods/slow_link has no outer momentum, and from 8 on it has.
+writes four float32 vectors, timed by the same processes between their intervals. With two sites,
+methods/slow_link has outer momentum only at intervals above 8.
 
 With --tensors, it compares a local step of a model with so many small tensors with plain PyTorch.
 """

@@ -90,7 +90,7 @@ class Session:
 
         self.mesh.check_agreement(plan)
         self.mixes_sgd_with_others = self._compare_optimizers()
-        self._placement = StatePlacement(device, self.parameters.dtype.itemsize)
+        self._placement = StatePlacement(device, torch.finfo(self.parameters.dtype).bits // 8)
         _share_cores()
         membership_class = ElasticMembership if self.facts.is_elastic else FixedMembership
         self.membership: Membership = membership_class(self.mesh, options, self.plan)
