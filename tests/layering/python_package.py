@@ -24,7 +24,13 @@ ADAPTERS = ["_frameworks", "accelerate", "fabric", "hf", "lightning"]
 # These layers reach a training only through the modules of LOOP_INTERFACE.
 ABOVE_LOOP = LAYERS[LAYERS.index("_loop") + 1 :]
 LOOP = ROOT + "_loop/"
-LOOP_INTERFACE = ["_data_parallel.py", "_handle.py", "_optimizer.py", "_training_mixin.py"]
+LOOP_INTERFACE = [
+    "_data_parallel.py",
+    "_handle.py",
+    "_optimizer.py",
+    "_prediction.py",
+    "_training_mixin.py",
+]
 # These private names are Python's own.
 NOT_OF_TORCH = {"_getframe", "_make"}
 # These words in strings name a folder, a class in old pickles, and the ends of a column and a file.

@@ -26,6 +26,7 @@ from starling._cli import _sync_estimate
 from starling._errors import ConfigError, Error
 from starling._gpu import _peaks
 from starling._loop._optimizer import Optimizer
+from starling._loop._prediction import predict
 
 _STEPS = 6
 _EVERY_STEPS = 3
@@ -273,7 +274,7 @@ def main(arguments: list[str]) -> int:
             dist.init_process_group(backend)
         if predicts:
             report["machine"] = _machine(device)
-            report["predictions"] = _sync_estimate.predict(options, device, log)
+            report["predictions"] = predict(_sync_estimate.planned_job(options), device, log)
         else:
             _check_methods(report, options.method or recipes, device, log)
     except Exception:  # The processes may be out of step, so the rest cannot be tried.

@@ -1,38 +1,13 @@
-"""Times a synchronization on this GPU, and predicts what method="auto" would make of a job."""
+"""The flags with which `doctor --gpu` predicts what method="auto" would make of a job."""
 
 import argparse
 import math
-import time
 from collections.abc import Callable
-from typing import Any, NamedTuple
 
-import torch
-from torch import nn
-
-from starling import _engine
-from starling._gpu import _device
-from starling._loop._optimizer import Optimizer
-from starling._loop.engine import _auto_report, _state_placement
-from starling._loop.engine._auto_choice import Job
-from starling._loop.plan import _auto_request
+from starling._loop._prediction import PlannedJob
 
 _MOST_PARAMETERS = 1e13
 _MOST_SITES = 1024
-_WIDTH = 2048
-_ROWS_PER_TENSOR = 4096
-_INTERVAL = 2
-_TIMED_INTERVALS = 3
-_FRAGMENTS = 16  # as in the recipe
-_STATE_VECTORS = 4
-# A chunk of 2,048 entries has two means beside its bits, and a row has a byte for its size.
-_MESSAGE_BYTES_PER_PARAMETER = (2048 / 8 + 8 + 1) / 2048
-
-
-class _Measurement(NamedTuple):
-    """One GPU's part of a synchronization."""
-
-    seconds: float
-    gpu_bytes: int
 
 
 def _number_above(least: float) -> Callable[[str], float]:
@@ -69,83 +44,5 @@ def is_requested(parser: argparse.ArgumentParser, options: argparse.Namespace) -
     return all(given)
 
 
-def _model(parameters: int, device: torch.device) -> nn.Module:
-    rows = max(1, round(parameters / _WIDTH))
-    sizes = [min(_ROWS_PER_TENSOR, rows - first) for first in range(0, rows, _ROWS_PER_TENSOR)]
-    return nn.ParameterList(torch.randn(size, _WIDTH, device=device) for size in sizes)
-
-
-def _measure(parameters: int, device: torch.device, offload: bool) -> _Measurement:
-    """Times one turn for the whole model beside a local step, as the probes of auto do."""
-    model = _model(parameters, device)
-    for parameter in model.parameters():
-        parameter.grad = torch.randn_like(parameter)
-    settings = {"mixing.every_steps": _INTERVAL, "algorithm.config.delay": _INTERVAL}
-    inner = torch.optim.SGD(model.parameters(), 1e-3)
-    optimizer = Optimizer(model, _auto_request.RECIPE, inner, set=settings, offload=offload)
-    try:
-        seconds = []
-        for _ in range(_INTERVAL * (1 + _TIMED_INTERVALS)):
-            _device.synchronize(device)
-            begin = time.perf_counter()
-            optimizer.step()
-            _device.synchronize(device)
-            seconds.append(time.perf_counter() - begin)
-    finally:
-        optimizer.close()
-    local, mixing = (min(seconds[_INTERVAL + phase :: _INTERVAL]) for phase in range(_INTERVAL))
-    gpu_bytes = 0 if offload else _state_placement.gpu_bytes(_STATE_VECTORS * [parameters], 4)
-    return _Measurement(max(0, mixing - local), gpu_bytes)
-
-
-def _job(options: argparse.Namespace, sync_seconds: float) -> Job:
-    sites = options.sites
-    return Job(
-        step_ms=sites * [1e3 * options.step_seconds],
-        may_idle=sites * [True],
-        compression_ms=1e3 * sync_seconds,
-        latency_ms=options.round_trip_ms,
-        ms_per_mb=8e3 / options.mbit,
-        exchange_mb=(sites - 1) * options.parameters * _MESSAGE_BYTES_PER_PARAMETER / 1e6,
-        model_mb=4 * options.parameters / 1e6,
-        fragments=_FRAGMENTS,
-        run_steps=options.steps,
-    )
-
-
-def _describe(measured: _Measurement, job: Job, choice: _engine.IntervalChoice) -> str:
-    memory = "It takes no GPU memory."
-    if measured.gpu_bytes:
-        gigabytes = measured.gpu_bytes / 1e9
-        memory = (
-            f"It takes {gigabytes:.2f} GB of each GPU, and auto puts it there if "
-            f"{2 * gigabytes:.2f} GB are free at the job's peak."
-        )
-    return (
-        f"  A synchronization takes {measured.seconds:.3f} s. {memory}\n"
-        f"  The interval is {choice.interval}, and the goodput {choice.goodput:.2f}.\n"
-        f"  {' '.join(_auto_report.describe_speedup(job))}"
-    )
-
-
-def predict(
-    options: argparse.Namespace, device: torch.device, log: Callable[[str], None]
-) -> dict[str, Any]:
-    """Prints a prediction for each place of the outer state that has room, and returns them."""
-    share = math.ceil(options.parameters / options.site_gpus)
-    log(f"Each GPU of a site synchronizes {share:,} parameters.")
-    predictions = {}
-    for place, offload in ("on the GPU", False), ("in host memory", True):
-        log(f"\nWith the outer state {place}:")
-        try:
-            measured = _measure(share, device, offload)
-        except (torch.OutOfMemoryError, MemoryError):
-            log("  It does not fit beside float32 weights and their gradients.")
-            continue
-        job = _job(options, measured.seconds)
-        choice = job.choose()
-        log(_describe(measured, job, choice))
-        figures = {name: getattr(choice, name) for name in ("interval", "goodput", "speedup")}
-        predictions[place] = measured._asdict() | figures
-    log("\nSpeed-ups are estimates, from runs of small models.")
-    return predictions
+def planned_job(options: argparse.Namespace) -> PlannedJob:
+    return PlannedJob(*(getattr(options, name) for name in PlannedJob.__annotations__))

@@ -333,8 +333,9 @@ class Session:
         with lanes.executor.lock if lanes else contextlib.nullcontext():
             for control in self.stream_controls():
                 control.move_state(to_gpu)
-            for lane in lanes.local if lanes else ():
-                lane.move_x(self.parameters.device if to_gpu else torch.device("cpu"))
+            if lanes is not None:
+                for lane in lanes.local:
+                    lane.move_x(self.parameters.device if to_gpu else torch.device("cpu"))
 
     def measure_rows(self) -> None:
         """Gives the step that is ending a torch optimizer's row squares. Lanes fetch their own."""

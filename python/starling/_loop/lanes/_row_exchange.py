@@ -49,7 +49,8 @@ def _fill_shares(transfers: Iterable[Transfer], most: int) -> Iterator[list[Tran
                 share = []
                 room = most
             taken = remaining[: max(1, room // width)]
-            share.append(transfer._replace(rows=transfer.rows.within(taken)))
+            rows = transfer.rows.within(taken)
+            share.append(Transfer(transfer.source, rows, transfer.like, transfer.targets))
             room -= len(taken) * width
             remaining = remaining[len(taken) :]
     if share:
