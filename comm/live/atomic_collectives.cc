@@ -65,6 +65,7 @@ class AtomicCollectives::TransactionWork final : public AwaitedWork {
     const bool is_call = transaction_->collectives[0]->is_call();
     agent->EndWait(begin, is_call ? WaitCause::kAverages : WaitCause::kLink,
                    transaction_->all_arrived);
+    if (transaction_->was_interrupted) agent->ExcuseWaits();  // No setting shortens an outage.
     return absl::OkStatus();
   }
 
@@ -86,7 +87,9 @@ class AtomicCollectives::Attempt {
   }
 
   absl::Status Run() {
+    const absl::Time begin = absl::Now();
     const absl::Status status = Try();
+    if (status.ok() && !first_->is_call()) agent_->AddExchange(begin, transaction_->all_arrived);
     if (absl::IsDeadlineExceeded(status)) agent_->Suspect(&link_, {});
     return status;
   }
@@ -341,6 +344,7 @@ absl::Status AtomicCollectives::RunToCompletion(Transaction* transaction) {
     }
     const absl::Status status = Attempt(this, transaction, view).Run();
     if (!absl::IsAborted(status) && !absl::IsDeadlineExceeded(status)) return status;
+    transaction->was_interrupted = true;
   }
   for (size_t i = 0; Collective* const collective = AwaitCollective(transaction, i); ++i) {
     collective->EndAlone(agent_->options().name.site);

@@ -45,6 +45,7 @@ class AtomicCollectives {
     std::vector<std::shared_ptr<Collective>> collectives;
     bool is_sealed = false;
     bool has_ended = false;
+    bool was_interrupted = false;  // by a failure or a change of members
     std::string error;
     // When the last site began it. It is read only after the transaction has ended.
     absl::Time all_arrived = absl::InfinitePast();

@@ -1,5 +1,7 @@
 #include "comm/live/change_text.h"
 
+#include <vector>
+
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 
@@ -19,6 +21,16 @@ std::string ChangeText(const live::Entry& entry) {
     absl::StrAppend(&text, "; site ", join.worker(), " has its model from site ", join.donor());
   }
   if (change.lost_size() > 0) absl::StrAppend(&text, " (", entry.reason(), ")");
+  std::vector<std::string> names;
+  for (const int site : change.worker()) {
+    const auto place = entry.place().find(site);
+    if (place == entry.place().end()) continue;
+    const std::string& name = place->second.site_name();
+    // Sites that differ only in their ports are easier to tell apart by their numbers.
+    if (name.empty() || name.find(':') != std::string::npos) continue;
+    names.push_back(absl::StrCat("site ", site, " is ", name));
+  }
+  if (!names.empty()) absl::StrAppend(&text, "; ", absl::StrJoin(names, ", "));
   return text;
 }
 

@@ -358,6 +358,8 @@ class Decision {
     const JobReport& job_report = job_reports_.at(site);
     live::Entry::Place* const place = &(*entry_.mutable_place())[site];
     place->set_job(job_report.job);
+    place->set_never_idles(job_report.shards[0]->never_idles());
+    place->set_site_name(job_report.shards[0]->site_name());
     for (const live::Report* shard : job_report.shards) place->add_address(shard->address());
     return place;
   }
@@ -399,6 +401,7 @@ class Decision {
 
   // Returns the download that `site` can continue with, or null.
   const live::Entry::Place* ResumableDownload(int site, const std::vector<int>& survivors) const {
+    if (entry_.starts_run()) return nullptr;  // The donor's new job knows nothing of it.
     const auto place = last_.place().find(site);
     const bool continued = place != last_.place().end() && !IsMemberBy(last_, site) &&
                            place->second.job() == job_reports_.at(site).job &&

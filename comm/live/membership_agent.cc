@@ -285,6 +285,8 @@ void MembershipAgent::SuspendAndReport(Lock* lock) {
   report.set_is_shut_out(absl::Now() - shut_out_since_ >= options_.rules.silence);
   report.set_run_name(options_.run_name);
   report.set_total(total_);
+  report.set_never_idles(never_idles_);
+  report.set_site_name(options_.site_name);
   report.set_greets(true);
   report.set_heeds_done_promise(true);
   *report.mutable_lanes() = options_.lanes;

@@ -71,6 +71,8 @@ struct MembershipOptions {
   int leave_reason = 0;
 
   live::Lanes lanes = {};
+  std::string site_name = "";
+  RemediesInUse remedies_in_use = {};
 };
 
 // Runs the membership protocol for one process. It is thread-safe, except for the methods that are
@@ -155,6 +157,16 @@ class MembershipAgent {
 
   // Sets what later reports say about the site, besides the version of Starling.
   void SetProperties(std::vector<live::Property> properties);
+
+  // Sets whether later reports refuse the idle steps of a script's method="auto".
+  void SetNeverIdles(bool never_idles) { never_idles_ = never_idles; }
+
+  // Sets what `starling status` says about this site's part in the outer steps.
+  void SetContribution(double weight, int64_t rejections);
+
+  // The times of the method's exchanges, also of those for which nobody has waited.
+  void AddExchange(absl::Time begin, absl::Time all_arrived);
+  ExchangeTimes exchange_times();
 
   // A site that is about to leave gives way if its calls differ from those of the others.
   void SetStopping(bool is_stopping) { is_stopping_ = is_stopping; }
@@ -270,12 +282,14 @@ class MembershipAgent {
     bool is_transfer = false;
   };
   Wait WhatIsAwaited() const;
+  void CheckDonors();
   bool CheckWait(absl::Time now);  // returns whether the wait is long and stalled
   live::Pulse SiteStatus() const;
   void Fail(absl::StatusCode code, std::string message);
 
   const MembershipOptions options_;
   std::atomic<bool> is_stopping_ = false;
+  std::atomic<bool> never_idles_ = false;
   std::unique_ptr<LinkFactory> links_;  // null once stopped
 
   // ThreadSanitizer must understand this, so threads share no absl::Status (comm/mailbox.h).
@@ -331,7 +345,9 @@ class MembershipAgent {
   PendingDecision pending_;
 
   PortProber prober_;
-  WaitReporter reporter_{options_.name.site};
+  WaitReporter reporter_{options_.name.site, options_.remedies_in_use};
+  ExchangeTimes exchange_times_;
+  live::Pulse contribution_;
 
   std::unique_ptr<WriteOnceStore> store_;
   std::thread thread_;

@@ -45,8 +45,8 @@ MembershipAgent::Wait MembershipAgent::WhatIsAwaited() const {
                        members == 1 ? " is" : " are", " left")};
 }
 
-// A member waits without end, because it may hold the only copy of the model.
-bool MembershipAgent::CheckWait(absl::Time now) {
+// A script whose donors have only met their time limits applies again, and waits for their return.
+void MembershipAgent::CheckDonors() {
   const auto has_nothing_to_give = [this](const auto& place) {
     if (place.second.has_donor() || !IsDone(place.first)) return place.second.has_donor();
     // A member that has passed this site's admission has sent everything, and stays until it
@@ -54,10 +54,21 @@ bool MembershipAgent::CheckWait(absl::Time now) {
     const int64_t step = log_.done({place.first, place.second.job()}).begin()->second.step();
     return !IsMemberBy(latest(), options_.name.site) || step < latest().change().at_step();
   };
-  if (role_ == Role::kLearner && absl::c_all_of(latest().place(), has_nothing_to_give)) {
-    Fail(absl::StatusCode::kAborted,
-         "the run has ended before this site could join it, or all of its members have stopped");
+  if (!absl::c_all_of(latest().place(), has_nothing_to_give)) return;
+  const live::Run run = RunAfter(log_, change() - 1);
+  if (!options_.finishes_step || run.has_ended_at() || run.has_stopped_early()) {
+    return Fail(
+        absl::StatusCode::kAborted,
+        "the run has ended before this site could join it, or all of its members have stopped");
   }
+  reporter_.NotifyOnce(absl::StrCat("the members have stopped during the download of site ",
+                                    options_.name.site, ", which waits for their return"));
+  if (!has_reported_) is_alarmed_ = true;
+}
+
+// A member waits without end, because it may hold the only copy of the model.
+bool MembershipAgent::CheckWait(absl::Time now) {
+  if (role_ == Role::kLearner) CheckDonors();
   const ChangeRules& rules = options_.rules;
   const bool awaits_absent_sites = rules.awaits_absent_sites && closed_port_.empty();
   reporter_.NoteWaiting(now, /*is_limited=*/pending_.without_limit.empty() && !awaits_absent_sites);
@@ -151,6 +162,25 @@ void MembershipAgent::EndWait(absl::Time begin, WaitCause cause, absl::Time all_
   reporter_.EndWait(begin, absl::Now(), cause, all_arrived);
 }
 
+void MembershipAgent::AddExchange(absl::Time begin, absl::Time all_arrived) {
+  const absl::Time now = absl::Now();
+  const Lock lock(mutex_);
+  ++exchange_times_.count;
+  exchange_times_.since_begin += now - begin;
+  exchange_times_.since_arrivals += now - std::max(begin, all_arrived);
+}
+
+ExchangeTimes MembershipAgent::exchange_times() {
+  const Lock lock(mutex_);
+  return exchange_times_;
+}
+
+void MembershipAgent::SetContribution(double weight, int64_t rejections) {
+  const Lock lock(mutex_);
+  contribution_.set_weight(weight);
+  contribution_.set_rejections(rejections);
+}
+
 bool MembershipAgent::IsShutOut() {
   const Lock lock(mutex_);
   return pending_.without_limit.empty() && !closed_port_.empty();
@@ -173,7 +203,7 @@ absl::Status MembershipAgent::failure() {
 
 live::Pulse MembershipAgent::SiteStatus() const {
   constexpr const char* kRoles[] = {"starting", "applying", "downloading", "member", "dropped"};
-  live::Pulse status;
+  live::Pulse status = contribution_;
   status.set_site(options_.name.site);
   status.set_role(is_done_ ? "stopped" : kRoles[static_cast<int>(role_)]);
   const bool trains = role_ == Role::kMember || role_ == Role::kDropped;

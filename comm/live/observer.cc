@@ -103,10 +103,18 @@ absl::StatusOr<RunView> RunObserver::Query(absl::Duration timeout) {
     }
     return absl::c_all_of(views, HaveAllAnswered);
   });
+  const std::lock_guard<std::mutex> lock(mutex_);
+  for (RunView& view : views) {
+    if (HaveAllAnswered(view)) continue;
+    const bool was_asked = keys_.count(absl::StrCat(view.prefix, kAskPrefix, id)) > 0;
+    view.store_error =
+        was_asked || !error_.empty() ? error_ : "the store has not completed a write";
+  }
   return std::move(RecencyOf(views[1]) > RecencyOf(views[0]) ? views[1] : views[0]);
 }
 
 absl::Status RunObserver::GiveUp(const RunView& view) {
+  if (!view.store_error.empty()) return absl::UnavailableError(view.store_error);
   const auto is_member = [](const auto& pulse) { return pulse.second.role() == "member"; };
   if (!view.log.slot(view.changes).alarm || view.statuses.empty() ||
       absl::c_any_of(view.statuses, is_member)) {

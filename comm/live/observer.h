@@ -26,6 +26,7 @@ struct RunView {
   MembershipLog log;
   int64_t changes = 0;                  // the number of the slot that has no entry yet
   std::map<int, live::Pulse> statuses;  // of the sites that have answered
+  std::string store_error;              // why the others could not be asked, or ""
 };
 
 // A store client that inspects a run without joining it. Both calls return UNAVAILABLE if the store

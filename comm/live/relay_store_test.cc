@@ -5,6 +5,7 @@
 #include <list>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
@@ -102,6 +103,27 @@ TEST_F(RelayStoreTest, WritesWaitWhileTheDiskIsFull) {
   EXPECT_TRUE(absl::IsUnavailable(writer.AwaitError("No space")));
   WriteProgram("room", "");
   EXPECT_EQ(writer.Await("key"), "value");
+}
+
+TEST_F(RelayStoreTest, AQuotaThatLosesWrittenDataDamagesNoRecord) {
+  const std::string unless_room = "#!/bin/sh\ntest -e ~/room -o -d $1 && exit\n";
+  for (const auto& [sync, error] : {std::pair("echo over quota >&2; exit 1", "over quota"),
+                                    std::pair("truncate --size=9 $1", "cut short")}) {
+    std::filesystem::remove(home_ + "/room");
+    WriteProgram("sync", unless_room + sync);
+    WatchedStore writer(Open());
+    writer.Put(error, "value");
+    EXPECT_TRUE(absl::IsUnavailable(writer.AwaitError(error)));
+    WriteProgram("room", "");
+    EXPECT_EQ(writer.Await(error), "value");
+    EXPECT_EQ(Read().value(), writer.keys());
+  }
+}
+
+TEST_F(RelayStoreTest, ASyncThatRefusesArgumentsStopsNoWrite) {
+  WriteProgram("sync", "#!/bin/sh\necho usage: sync >&2; exit 2");
+  WatchedStore(Open()).PutAndAwait({{"key", "value"}});
+  EXPECT_EQ(Read().value().at("key"), "value");
 }
 
 TEST_F(RelayStoreTest, ARunningClientRestoresWhatTheRelayHasLost) {

@@ -46,7 +46,7 @@ void WaitReporter::BeginStep(absl::Time now) {
   times_.BeginStep(now);
   unexcused_times_.BeginStep(now);
   if (has_advised_) return;
-  std::string advice = unexcused_times_.Advice(site_, now);
+  std::string advice = unexcused_times_.Advice(site_, now, remedies_in_use_);
   has_advised_ = !advice.empty();
   if (has_advised_) Notify(std::move(advice));
 }

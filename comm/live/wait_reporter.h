@@ -15,7 +15,7 @@ namespace starling {
 // One process's current wait, its past waits and its pending messages. It is not thread-safe.
 class WaitReporter {
  public:
-  explicit WaitReporter(int site) : site_(site) {}
+  WaitReporter(int site, const RemediesInUse& in_use) : site_(site), remedies_in_use_(in_use) {}
 
   void Notify(std::string message) { messages_.push_back(std::move(message)); }
   void NotifyOnce(const std::string& message);
@@ -44,6 +44,7 @@ class WaitReporter {
 
  private:
   const int site_;
+  const RemediesInUse remedies_in_use_;
   std::vector<std::string> messages_;
   std::set<std::string> shown_once_;
 

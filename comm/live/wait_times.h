@@ -18,6 +18,20 @@ enum class WaitCause {
   kGossip,       // neighbours' messages, where a slow link looks like a slow site
 };
 
+// What a site does against waiting already, and is therefore not advised to do.
+struct RemediesInUse {
+  bool is_auto = false;
+  bool overlaps = false;
+  bool has_sync_seconds = false;
+};
+
+// The total times of a site's exchanges until they have ended.
+struct ExchangeTimes {
+  int64_t count = 0;
+  absl::Duration since_begin;
+  absl::Duration since_arrivals;  // since this site has known that all have begun
+};
+
 // A site's waits since its first step.
 class WaitTimes {
  public:
@@ -28,14 +42,16 @@ class WaitTimes {
   double TrainingShare(absl::Time now) const;
 
   // Returns the main cause and its remedy if the site keeps waiting for over a fifth of its time,
-  // and otherwise "".
-  std::string Advice(int site, absl::Time now) const;
+  // and otherwise "". Its longest wait does not count, because that may have been an outage.
+  std::string Advice(int site, absl::Time now, const RemediesInUse& in_use = {}) const;
 
  private:
   absl::Duration Total() const;
 
   absl::Time first_step_ = absl::InfiniteFuture();
   std::array<absl::Duration, 5> by_cause_ = {};
+  absl::Duration longest_;
+  WaitCause cause_of_longest_ = WaitCause::kLink;
   int64_t steps_ = 0;
   int64_t steps_with_waits_ = 0;
   bool has_waited_in_step_ = false;

@@ -34,6 +34,20 @@ TEST(WaitTimes, AdviceNamesTheMainCauseAndASetting) {
               ContainsRegex("averages .*exact=False"));
 }
 
+TEST(WaitTimes, AdviceLeavesOutWhatIsInUse) {
+  for (const WaitCause cause : {WaitCause::kSlowerSites, WaitCause::kLink, WaitCause::kAverages}) {
+    const auto advice = AfterSteps(20, cause, 0.5).Advice(0, AtSecond(20), {/*is_auto=*/true});
+    EXPECT_THAT(advice, ::testing::HasSubstr("50 %"));
+    EXPECT_THAT(advice, ::testing::Not(::testing::ContainsRegex("auto|slow_link")));
+  }
+}
+
+TEST(WaitTimes, OneOutageGetsNoAdvice) {
+  WaitTimes times = AfterSteps(20, WaitCause::kLink, 0.125);
+  times.Add(WaitCause::kSlowerSites, AtSecond(20), AtSecond(80));
+  EXPECT_EQ(times.Advice(0, AtSecond(80)), "");
+}
+
 TEST(WaitTimes, ShortWaitsAndTheFirstStepsGetNoAdvice) {
   EXPECT_EQ(AfterSteps(20, WaitCause::kLink, 0.125).Advice(0, AtSecond(20)), "");
   EXPECT_EQ(AfterSteps(4, WaitCause::kLink, 0.75).Advice(0, AtSecond(4)), "");

@@ -16,6 +16,10 @@ namespace {
 // A request is one line. `read` fails on one that a broken connection has cut, so no part of it is
 // stored. A poll that finds nothing starts no process. The shell ends if its folder is replaced or
 // emptied. The script travels as a single line, because csh allows no other.
+//
+// NFS reports a full quota only to close and fsync, and some systems' `sync` is missing, or ignores
+// or refuses its argument. So its failure counts if it can sync the folder, and a record is also
+// read back before it is linked.
 constexpr char kRemoteLogScript[] = R"sh(
 reply() { echo; echo "$session $1"; };
 count_files() { ls | grep -c "^[0-9][0-9]*$"; };
@@ -30,7 +34,8 @@ print_from() {
 };
 append() {
   rm -f $temporary && echo "$1" >$temporary || return;
-  sync $temporary 2>/dev/null;
+  complaint=$(sync $temporary 2>&1) || { sync . 2>/dev/null && echo "$complaint" && return 1; };
+  test "$(grep . $temporary)" = "$1" || { echo "A record was cut short. $complaint"; return 1; };
   until skip_records; ln $temporary $next; do test -e $next || return; done;
   sync . 2>/dev/null;
   return 0;

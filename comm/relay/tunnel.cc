@@ -208,7 +208,8 @@ void Tunnel::SetStatus(const absl::Status& status) {
   const std::lock_guard<std::mutex> lock(mutex_);
   error_ = std::string(status.message());
   if (was_connected_ && !name_.empty() && status.ok() != (code_ == absl::StatusCode::kOk)) {
-    std::fprintf(stderr, "starling: the tunnel of %s %s%s\n", name_.c_str(),
+    const std::string site = name_.substr(0, name_.find(':'));  // A port and a machine may follow.
+    std::fprintf(stderr, "starling: the tunnel of %s %s%s\n", site.c_str(),
                  status.ok() ? "is open again" : "has broken: ", error_.c_str());
   }
   code_ = was_connected_ && !status.ok() ? absl::StatusCode::kUnavailable : status.code();

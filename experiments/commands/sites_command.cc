@@ -80,7 +80,7 @@ std::string WhatTheStoreSurvives(const SiteFolder& site) {
 
 void PrintPortsToOpen(const SiteFolder& site) {
   if (site.has_relay()) {
-    std::printf("%s: worker %d, no open port; `ssh %s` must work there without a prompt\n",
+    std::printf("%s: site %d, no open port; `ssh %s` must work there without a prompt\n",
                 site.folder.c_str(), site.worker, site.relay.c_str());
     return;
   }
@@ -93,7 +93,7 @@ void PrintPortsToOpen(const SiteFolder& site) {
     end_of_loop = std::min(end_of_loop, other.port);
   }
   const int room = end_of_loop - first_of_loop;
-  std::printf("%s: worker %d, TCP ports %d to %d, and for a script one per process from %d%s\n",
+  std::printf("%s: site %d, TCP ports %d to %d, and for a script one per process from %d%s\n",
               site.folder.c_str(), site.worker, own.port, own.port + ports - 1, first_of_loop,
               room < 64 ? absl::StrCat(" (there is room for ", room, ")").c_str() : "");
 }
@@ -151,8 +151,8 @@ absl::StatusOr<int> PrintStatus(const StatusOptions& options, const Call&) {
   ASSIGN_OR_RETURN(const SiteFolder site, SiteOfFlag(options.site));
   ASSIGN_OR_RETURN(auto store, OpenStoreInUse(site));
   ASSIGN_OR_RETURN(const RunView view, RunObserver(std::move(store)).Query(kTimeToAnswer));
-  std::fputs((options.json ? StatusJson(view) : StatusText(view)).c_str(), stdout);
-  return 0;
+  std::fputs((options.json ? StatusJson(view, site) : StatusText(view, site)).c_str(), stdout);
+  return view.store_error.empty() || !view.statuses.empty() ? 0 : 1;
 }
 
 absl::StatusOr<int> GiveUp(const SiteFolder& site) {

@@ -66,6 +66,8 @@ MembershipOptions MembershipSession::MembershipOptionsOfJob() {
   options.leave_reason = 1 + static_cast<int>(StopReason::kSiteLeaves);
   options.log_prefix = kTrainLogPrefix;
   options.run_name = job_->run_name();
+  options.remedies_in_use.overlaps = plan.config.algorithm().name() == "overlapped_diloco";
+  options.remedies_in_use.has_sync_seconds = plan.config.train().has_sync_seconds();
   ChangeRules& rules = options.rules;
   rules = ChangeRules::OfSites(plan.config.workers(), job_->min_workers(),
                                plan.config.mixing().timeout_seconds());

@@ -127,6 +127,7 @@ starling_test(
 starling_library(
     name = "status_report",
     deps = [
+        ":site",
         "//comm/live:change_text",
         "//comm/live:observer",
         "//comm/live:rules",

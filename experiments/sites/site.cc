@@ -63,6 +63,15 @@ std::string SiteFolder::File(absl::string_view name) const {
   return absl::StrCat(folder, "/", name);
 }
 
+std::string SiteFolder::NameOf(int site) const {
+  const SiteAddress& own = network.sites[site];
+  for (const SiteAddress& other : network.sites) {
+    if (other.host == own.host && other.port != own.port)
+      return absl::StrCat(own.host, ":", own.port);
+  }
+  return own.host;
+}
+
 SiteAddress SiteFolder::StoreAddress(int member) const {
   SiteAddress address = network.sites[member];
   address.port += kStoreClientPort;

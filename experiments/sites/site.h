@@ -55,6 +55,10 @@ struct SiteFolder {
     return store != kEtcdStore && store != kEmbeddedStore && !has_relay_store();
   }
 
+  // Returns a listed site's host as the user gave it, with its port if several sites have that
+  // host.
+  std::string NameOf(int site) const;
+
   // Returns where this site reaches the client port of the store at site `member`.
   SiteAddress StoreAddress(int member) const;
 };

@@ -1,5 +1,6 @@
 #include "experiments/sites/status_report.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <vector>
@@ -15,6 +16,8 @@
 
 namespace starling {
 namespace {
+
+constexpr size_t kChangesInText = 20;
 
 // Returns the entries since the latest run has begun.
 std::vector<const live::Entry*> EntriesOfRun(const RunView& view, const live::Run& run) {
@@ -37,7 +40,9 @@ std::map<int, live::Pulse> PulsesOfRun(const RunView& view, const live::Run& run
   if (view.changes == 0) return statuses;
   for (const auto& [site, place] : view.log.slot(view.changes - 1).entry->place()) {
     const auto& done = view.log.done({site, place.job()});
-    done.empty() ? add(site, "silent", -1) : add(site, "stopped", done.begin()->second.step() + 1);
+    const char* const unanswered = view.store_error.empty() ? "silent" : "unknown";
+    done.empty() ? add(site, unanswered, -1)
+                 : add(site, "stopped", done.begin()->second.step() + 1);
   }
   for (const int site : run.known()) add(site, "absent", -1);
   return statuses;
@@ -50,7 +55,47 @@ std::string StateOfRun(const RunView& view, const live::Run& run) {
   };
   if (has("member")) return "running";
   if (has("applying")) return "waiting to start";
+  if (!view.store_error.empty() && !run.has_ended_at()) return "unknown";
   return run.has_ended_at() ? "ended" : view.changes > 0 ? "stopped" : "not started";
+}
+
+// A folder does not list the sites that were added after it.
+std::string NameOfSite(int site, const RunView& view, const SiteFolder& folder) {
+  if (site >= 0 && site < folder.sites()) return folder.NameOf(site);
+  for (int64_t n = view.changes - 1; n >= 0; --n) {
+    const auto& entry = view.log.slot(n).entry;
+    if (entry && entry->place().count(site) > 0) return entry->place().at(site).site_name();
+  }
+  return "";
+}
+
+std::string TableOfSites(const RunView& view, const live::Run& run, const SiteFolder& folder) {
+  const std::map<int, live::Pulse> statuses = PulsesOfRun(view, run);
+  if (statuses.empty()) return "";
+  const auto percent = [](bool is_known, double share) {
+    return is_known ? absl::StrFormat("%.0f %%", 100 * share) : "-";
+  };
+  int name_width = 4;
+  for (const auto& [site, pulse] : statuses) {
+    name_width = std::max(name_width, static_cast<int>(NameOfSite(site, view, folder).size()));
+  }
+  std::string text =
+      absl::StrFormat("\nsite  role             step  training  weight  rejections  %-*s  waits\n",
+                      name_width, "name");
+  for (const auto& [site, pulse] : statuses) {
+    const bool waits = !pulse.waits_for().empty();
+    absl::StrAppendFormat(&text, "%4d  %-11s %9s %9s %7s %11s  %-*s", site, pulse.role(),
+                          pulse.step() < 0 ? "-" : absl::StrCat(pulse.step()),
+                          percent(pulse.has_training_share(), pulse.training_share()),
+                          percent(pulse.has_weight(), pulse.weight()),
+                          pulse.has_weight() ? absl::StrCat(pulse.rejections()) : "-",
+                          waits ? name_width : 0, NameOfSite(site, view, folder));
+    if (waits) {
+      absl::StrAppendFormat(&text, "  %.0f s for %s", pulse.waited_seconds(), pulse.waits_for());
+    }
+    text += "\n";
+  }
+  return text;
 }
 
 // Releases have recorded no time.
@@ -73,16 +118,17 @@ std::vector<int> JoinersOf(const live::Entry& entry) {
 
 }  // namespace
 
-std::string StatusJson(const RunView& view) {
+std::string StatusJson(const RunView& view, const SiteFolder& folder) {
   const live::Run run = RunAfter(view.log, view.changes - 1);
-  Json json = {{"run_name", run.origin().name()},
-               {"state", StateOfRun(view, run)},
-               {"members", JsonListOf(run.member())},
-               {"sites", Json::array()},
-               {"changes", Json::array()}};
+  Json json = {{"run_name", run.origin().name()}, {"state", StateOfRun(view, run)},
+               {"store_error", view.store_error}, {"members", JsonListOf(run.member())},
+               {"sites", Json::array()},          {"changes", Json::array()}};
   for (const auto& [site, pulse] : PulsesOfRun(view, run)) {
     json["sites"].push_back(
         {{"site", site},
+         {"name", NameOfSite(site, view, folder)},
+         {"weight", pulse.has_weight() ? Json(pulse.weight()) : Json()},
+         {"rejections", pulse.has_weight() ? Json(pulse.rejections()) : Json()},
          {"role", pulse.role()},
          {"step", pulse.step() < 0 ? Json() : Json(pulse.step())},
          {"waits_for", pulse.waits_for()},
@@ -102,26 +148,25 @@ std::string StatusJson(const RunView& view) {
   return JsonText(json, 2) + "\n";
 }
 
-std::string StatusText(const RunView& view) {
+std::string StatusText(const RunView& view, const SiteFolder& folder) {
   const live::Run run = RunAfter(view.log, view.changes - 1);
   const std::string& name = run.origin().name();
   std::string text =
       absl::StrCat("run", name.empty() ? "" : absl::StrCat(" \"", name, "\""), ": ",
                    StateOfRun(view, run), "\nmembers: ", SitesText(run.member()), "\n");
-  const std::map<int, live::Pulse> statuses = PulsesOfRun(view, run);
-  if (!statuses.empty()) text += "\nsite  role             step  training  waits\n";
-  for (const auto& [site, pulse] : statuses) {
-    absl::StrAppendFormat(&text, "%4d  %-11s %9s", site, pulse.role(),
-                          pulse.step() < 0 ? "-" : absl::StrCat(pulse.step()));
-    const std::string share = absl::StrFormat("%.0f %%", 100 * pulse.training_share());
-    absl::StrAppendFormat(&text, " %9s", pulse.has_training_share() ? share : "-");
-    if (!pulse.waits_for().empty()) {
-      absl::StrAppendFormat(&text, "  %.0f s for %s", pulse.waited_seconds(), pulse.waits_for());
-    }
-    text += "\n";
+  if (!view.store_error.empty()) {
+    absl::StrAppend(&text, "The sites cannot be asked, and none can join: ", view.store_error,
+                    "\n");
+  }
+  text += TableOfSites(view, run, folder);
+  std::vector<const live::Entry*> entries = EntriesOfRun(view, run);
+  if (entries.size() > kChangesInText) {
+    absl::StrAppend(&text, "\nThese are the last ", kChangesInText, " of ", entries.size(),
+                    " changes; --json has all.");
+    entries.erase(entries.begin(), entries.end() - kChangesInText);
   }
   if (view.changes > 0) text += "\ntime                       step  members  change\n";
-  for (const live::Entry* entry : EntriesOfRun(view, run)) {
+  for (const live::Entry* entry : entries) {
     std::vector<std::string> parts = {entry->reason().empty() ? SitesText(entry->change().worker())
                                                               : entry->reason()};
     if (const auto joiners = JoinersOf(*entry); !joiners.empty()) {

@@ -5,11 +5,12 @@
 #include <string>
 
 #include "comm/live/observer.h"
+#include "experiments/sites/site.h"
 
 namespace starling {
 
-std::string StatusJson(const RunView& view);
-std::string StatusText(const RunView& view);
+std::string StatusJson(const RunView& view, const SiteFolder& folder);
+std::string StatusText(const RunView& view, const SiteFolder& folder);
 
 }  // namespace starling
 

@@ -221,6 +221,22 @@ int LearnersOf(MembershipAgent& agent) {
   return entry.place_size() - entry.change().worker_size();
 }
 
+std::vector<int> SitesThatNeverIdle(MembershipAgent& agent) {
+  std::vector<int> sites;
+  if (agent.LastApplied() < 0) return sites;
+  const live::Entry& entry = agent.EntryOf(agent.LastApplied());
+  for (const int site : entry.change().worker()) {
+    if (entry.place().at(site).never_idles()) sites.push_back(site);
+  }
+  return sites;
+}
+
+std::tuple<int64_t, double, double> ExchangeSecondsOf(MembershipAgent& agent) {
+  const ExchangeTimes times = agent.exchange_times();
+  return {times.count, absl::ToDoubleSeconds(times.since_begin),
+          absl::ToDoubleSeconds(times.since_arrivals)};
+}
+
 }  // namespace
 
 STARLING_BINDINGS(module) {
@@ -258,6 +274,10 @@ STARLING_BINDINGS(module) {
       .def("set_stopping", &MembershipAgent::SetStopping)
       .def("training_share", &MembershipAgent::training_share)
       .def("learners", &LearnersOf)
+      .def("set_never_idles", &MembershipAgent::SetNeverIdles)
+      .def("sites_that_never_idle", &SitesThatNeverIdle)
+      .def("set_contribution", &MembershipAgent::SetContribution)
+      .def("exchange_seconds", &ExchangeSecondsOf)
       .def("excuse_waits", &MembershipAgent::ExcuseWaits)
       .def("failure", [](MembershipAgent& agent) { return std::string(agent.failure().message()); })
       .def("waited", [](MembershipAgent& agent) { return absl::ToDoubleSeconds(agent.waited()); });

@@ -81,6 +81,9 @@ absl::StatusOr<std::unique_ptr<LiveMembers>> OpenSiteMembers(const LoopPlan& pla
       absl::StrCat(workers);
   options.agreement["run_name"] = request.run_name;
   options.run_name = request.run_name;
+  options.site_name = site.NameOf(site.worker);
+  options.remedies_in_use = {plan.tunes_interval, plan.has_overlap_control,
+                             plan.sync_seconds.has_value()};
   if (request.shard == 0) {  // The decision reads no other's note.
     for (const std::string& detail : request.details) options.note += MarkOfDetail(detail);
   }

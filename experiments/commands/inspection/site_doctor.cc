@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <filesystem>
 #include <future>
 #include <map>
 #include <memory>
@@ -79,6 +80,7 @@ class SiteDoctor {
 
   absl::StatusOr<int> Run(const std::string& out, absl::Duration patience) {
     std::printf("this is %s\n", Title(me_).c_str());
+    WarnOfReadableSecret();
     if (site_.has_relay()) return RunAtRelay(out, patience);
     if (site_.added) return CheckFromOutside(patience);
     auto server = ProbeServer::Open(site_.network, me_, PortsOf(me_) - kSitePorts);
@@ -92,7 +94,22 @@ class SiteDoctor {
   }
 
  private:
+  void WarnOfReadableSecret() const {
+    using std::filesystem::perms;
+    const auto allows = [](const std::string& path, perms permission) {
+      std::error_code error;
+      return (std::filesystem::status(path, error).permissions() & permission) != perms::none &&
+             !error;
+    };
+    if (allows(site_.folder, perms::others_exec) &&
+        allows(site_.File(kSecretFile), perms::others_read)) {
+      Row("folder",
+          absl::StrCat("other users can read its secret; run chmod -R go= ", site_.folder));
+    }
+  }
+
   static void SayThatItWaits(absl::Duration patience) {
+    if (patience <= absl::ZeroDuration()) return;
     Row("waiting", absl::StrCat("up to ", absl::FormatDuration(patience),
                                 " for the other sites to run this command too"));
   }
@@ -134,7 +151,7 @@ class SiteDoctor {
     RETURN_IF_ERROR(dial(me_));
     RETURN_IF_ERROR(Measure(me_, &unused));
     if (site_.has_relay_store()) {
-      std::printf("this site is ready; a cluster file needs this command at all sites at once\n");
+      std::printf("this site is ready; to measure the links too, run this at all sites at once\n");
       return 0;
     }
     return site_.added ? WriteAlone(patience) : 1;
