@@ -126,29 +126,51 @@ Timing TimingByBestSpeedup(const IntervalProblem& problem, const Pace& pace) {
   return best;
 }
 
-}  // namespace
-
-IntervalChoice ChooseInterval(const IntervalProblem& problem) {
-  IntervalChoice choice;
-  const double target_ms = TargetStepMs(problem);
+Pace PaceOf(const IntervalProblem& problem, const std::vector<int>& trained_steps) {
   Pace pace;
   double lag_ms = 0;
-  double apart_per_ms = 0;
-  for (const double step_ms : problem.step_ms) {
-    const int trained = TrainedStepsOf(step_ms, target_ms);
-    choice.trained_steps.push_back(trained);
+  for (size_t worker = 0; worker < problem.step_ms.size(); ++worker) {
+    const double step_ms = problem.step_ms[worker];
+    const int trained = trained_steps[worker];
     pace.step_ms = std::max(pace.step_ms, step_ms * trained / kIdlePeriod);
     // A worker that idles is ahead or behind by up to half of one of its steps.
     if (trained < kIdlePeriod) lag_ms = std::max(lag_ms, step_ms / 2);
     pace.workers += static_cast<double>(trained) / kIdlePeriod;
-    apart_per_ms += 1 / step_ms;
   }
   pace.link = {problem.latency_ms + lag_ms, problem.ms_per_mb};
+  return pace;
+}
 
+IntervalChoice ChooseTiming(const IntervalProblem& problem, const std::vector<int>& trained_steps) {
+  const Pace pace = PaceOf(problem, trained_steps);
   const Timing timing = problem.fragments > 1 ? TimingByBestSpeedup(problem, pace)
                                               : TimingByCompressionShare(problem, pace);
-  choice.interval = timing.interval;
-  choice.delay = timing.delay;
+  return PredictInterval(problem, timing.interval, timing.delay, trained_steps);
+}
+
+}  // namespace
+
+IntervalChoice ChooseInterval(const IntervalProblem& problem) {
+  const double target_ms = TargetStepMs(problem);
+  const std::vector<int> all_steps(problem.step_ms.size(), kIdlePeriod);
+  std::vector<int> trained_steps;
+  trained_steps.reserve(all_steps.size());
+  for (const double step_ms : problem.step_ms)
+    trained_steps.push_back(TrainedStepsOf(step_ms, target_ms));
+  IntervalChoice choice = ChooseTiming(problem, trained_steps);
+  if (problem.fragments == 1 || trained_steps == all_steps) return choice;
+  // Idling saves no time where the link or the compression sets the pace.
+  const IntervalChoice without_idling = ChooseTiming(problem, all_steps);
+  return without_idling.speedup >= choice.speedup ? without_idling : choice;
+}
+
+IntervalChoice PredictInterval(const IntervalProblem& problem, int64_t interval, int64_t delay,
+                               const std::vector<int>& trained_steps) {
+  IntervalChoice choice{interval, delay, trained_steps};
+  const Timing timing{interval, delay};
+  const Pace pace = PaceOf(problem, trained_steps);
+  double apart_per_ms = 0;
+  for (const double step_ms : problem.step_ms) apart_per_ms += 1 / step_ms;
   const double fastest_ms = FastestStepMs(problem);
   const auto workers = static_cast<double>(problem.step_ms.size());
   const double trained = pace.workers * static_cast<double>(timing.interval);

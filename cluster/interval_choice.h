@@ -47,6 +47,10 @@ struct IntervalChoice {
 // most 4 % of the time on compression, or else the longest that is allowed.
 IntervalChoice ChooseInterval(const IntervalProblem& problem);
 
+// Returns the predictions for a given choice.
+IntervalChoice PredictInterval(const IntervalProblem& problem, int64_t interval, int64_t delay,
+                               const std::vector<int>& trained_steps);
+
 }  // namespace starling
 
 #endif  // CLUSTER_INTERVAL_CHOICE_H_

@@ -30,6 +30,16 @@ TEST(IntervalChoice, IsTheShortestThatHidesTheExchange) {
   EXPECT_GT(ChooseInterval(TwoSitesAt(100'000)).goodput_of_all_reduce, 0.98);
 }
 
+TEST(IntervalChoice, NobodyIdlesWhereTheLinkSetsThePace) {
+  IntervalProblem problem = TwoSitesAt(12.5);
+  problem.fragments = 16;
+  problem.step_ms = {3000, 6000};
+  problem.longest = 2;
+  const IntervalChoice choice = ChooseInterval(problem);
+  EXPECT_EQ(choice.trained_steps[1], kIdlePeriod);
+  EXPECT_GT(choice.speedup, PredictInterval(problem, 2, 1, {kIdlePeriod, 25}).speedup);
+}
+
 TEST(IntervalChoice, CountsTheCompressorsTime) {
   IntervalProblem problem = TwoSitesAt(500);
   problem.compression_ms = 1000;

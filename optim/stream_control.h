@@ -3,17 +3,23 @@
 #ifndef OPTIM_STREAM_CONTROL_H_
 #define OPTIM_STREAM_CONTROL_H_
 
+#include <array>
 #include <cstdint>
+#include <map>
 #include <string>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "core/buffer.h"
 #include "core/layout.h"
+#include "optim/outliers.h"
 #include "optim/overlap_control.h"
 #include "optim/timetable.h"
 
 namespace starling {
+
+// A loop's measurements, which travel with a turn and so cost no round trip.
+using TimingReport = std::array<float, 10>;
 
 // With several fragments, its timetable and not StepInfo::mixes says when it exchanges.
 // StepInfo::tokens and the trained steps then count from one turn to the next.
@@ -52,6 +58,16 @@ class StreamControl : public OverlapControl {
   // the above and the compressor one_bit. If there is no room, nothing changes.
   virtual absl::Status MoveState(Place place) = 0;
   virtual Place state_place() const = 0;
+
+  // Attaches a report to the next turns. All members must begin with that in the same step.
+  virtual void SetReport(const TimingReport& report) = 0;
+
+  // After a turn, it returns by rank the reports of the turn before, unless the members have
+  // changed.
+  virtual std::map<int, TimingReport> reports() const = 0;
+
+  // Grades the distance of this worker's weights from the anchor, as a turn grades its progress.
+  virtual NormGrade GradeDistance(double distance, double norm_of_anchor) const = 0;
 
   // Returns once what the user should be told, and otherwise "".
   virtual std::string TakeWarning() = 0;

@@ -199,6 +199,7 @@ starling_library(
         "//core:status",
         "//core/ops:host_threads",
         "//experiments/recipes",
+        "//optim:outliers",
         "//python/engine:bindings",
         "//third_party/pybind11",
     ],

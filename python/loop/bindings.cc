@@ -18,6 +18,7 @@
 #include "core/ops/host_threads.h"
 #include "core/status.h"
 #include "experiments/recipes/recipes.h"
+#include "optim/outliers.h"
 #include "python/loop/loop_plan.h"
 #include "python/loop/loop_worker.h"
 #include "python/loop/method.h"
@@ -250,6 +251,16 @@ STARLING_BINDINGS(module) {
 
   module.def("set_most_sweep_threads", &ops::SetMostSweepThreads);
 
+  module.def("norm_limit", [](const std::vector<double>& norms, double reject_above) {
+    return NormLimit(norms, reject_above);
+  });
+  module.def("find_spikes", [](const std::vector<std::pair<double, int>>& norms, double factor) {
+    std::vector<GradedNorm> graded;
+    graded.reserve(norms.size());
+    for (const auto& [norm, grade] : norms) graded.push_back({norm, static_cast<NormGrade>(grade)});
+    return FindSpikes(graded, factor);
+  });
+
   module.attr("IDLE_PERIOD") = kIdlePeriod;
   module.def("choose_interval", [](const py::kwargs& given) {
     IntervalProblem problem;
@@ -265,7 +276,11 @@ STARLING_BINDINGS(module) {
     problem.shortest = given["shortest"].cast<int64_t>();
     problem.longest = given["longest"].cast<int64_t>();
     problem.run_steps = given["run_steps"].cast<int64_t>();
-    return ChooseInterval(problem);
+    using Fixed = std::tuple<int64_t, int64_t, std::vector<int>>;
+    const auto fixed = given["fixed"].cast<std::optional<Fixed>>();
+    if (!fixed) return ChooseInterval(problem);
+    const auto& [interval, delay, trained_steps] = *fixed;
+    return PredictInterval(problem, interval, delay, trained_steps);
   });
   py::class_<IntervalChoice>(module, "IntervalChoice")
       .def_readonly("interval", &IntervalChoice::interval)
@@ -292,6 +307,12 @@ STARLING_BINDINGS(module) {
       .def("set_weights_are_edited", &StreamControl::SetWeightsAreEdited)
       .def("lr_scale", &StreamControl::lr_scale)
       .def("set_lr_scale", &StreamControl::SetLrScale)
+      .def("set_report", &StreamControl::SetReport)
+      .def("reports", &StreamControl::reports)
+      .def("grade_distance",
+           [](const StreamControl& control, double distance, double norm_of_anchor) {
+             return static_cast<int>(control.GradeDistance(distance, norm_of_anchor));
+           })
       .def("take_warning", &StreamControl::TakeWarning)
       .def("is_state_on_gpu",
            [](const StreamControl& control) { return control.state_place() == Place::kDevice; })
@@ -337,6 +358,10 @@ STARLING_BINDINGS(module) {
            [](const LoopWorker& worker) { return worker.outcome().do_anchors_differ; })
       .def("shares", [](const LoopWorker& worker) { return worker.outcome().shares; })
       .def("rejections", [](const LoopWorker& worker) { return worker.outcome().rejections; })
+      .def("rejections_by_worker",
+           [](const LoopWorker& worker) { return worker.outcome().rejections_by_rank; })
+      .def("rejections_in_a_row",
+           [](const LoopWorker& worker) { return worker.outcome().rejections_in_a_row; })
       .def("buffer_weights", &LoopWorker::buffer_weights)
       .def("logged", &LoopWorker::logged)
       .def("set_lrs", Unlocked(&LoopWorker::SetLrs))

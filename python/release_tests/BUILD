@@ -40,6 +40,8 @@ FRAMEWORK_SITES = [
     "framework_labs_test.py",
     "framework_sites_test.py",
     "sharded_frameworks_test.py",
+    "three_weeks_test.py",
+    "unattended_frameworks_test.py",
 ]
 
 GPU_METHODS = [
@@ -63,8 +65,10 @@ GUIDES = [
 ]
 
 SITES = [
+    "auto_changes_test.py",
     "auto_sites_test.py",
     "lanes_test.py",
+    "rejections_test.py",
     "sync_seconds_test.py",
     "site_checks_test.py",
     "site_forks_test.py",
@@ -139,6 +143,8 @@ release_test(
         "framework_jobs.py",
         "framework_site_cases.py",
         "sharded_jobs.py",
+        "three_weeks.py",
+        "unreliable_relay.py",
         ":combinations",
         "//docs:scripts",
         "//python:adapters",

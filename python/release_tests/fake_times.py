@@ -1,15 +1,15 @@
 """Replaces the measurements of method="auto" in this process, so that its choice is known."""
 
+from starling._loop.engine import _auto_window
 from starling._loop.engine._auto_timing import StepTimer, WorkerTimes
 
 STEP_MS = 100.0
+_measure = StepTimer._of_process
 
 
 def pretend(exchange_steps: float, slowness: float = 1, compression_steps: float = 0) -> None:
-    measure = StepTimer._of_process
-
     def times(timer: StepTimer, may_idle: bool, total_steps: float) -> WorkerTimes:
-        return measure(timer, may_idle, total_steps)._replace(
+        return _measure(timer, may_idle, total_steps)._replace(
             step_ms=slowness * STEP_MS,
             shortest_step_ms=slowness * STEP_MS,
             compression_ms=compression_steps * STEP_MS,
@@ -17,4 +17,10 @@ def pretend(exchange_steps: float, slowness: float = 1, compression_steps: float
             exchange_ms=exchange_steps * STEP_MS,
         )
 
+    _auto_window.TimingWindow.lead_ms = lambda *_: 0  # type: ignore[method-assign]
     StepTimer._of_process = times  # type: ignore[method-assign, assignment]
+
+
+def shorten_windows() -> None:
+    """Lets the steps alone decide when the members review their choice."""
+    _auto_window._SHORTEST_SECONDS = 0

@@ -72,8 +72,8 @@ def site(folder, tensors, lanes, fragments):
             found["link"] = lanes * model.bytes_sent
     found["gpu"] = torch.cuda.memory_stats()["requested_bytes.all.current"]
     found["training"] = host_bytes()
-    with model.averaged():
-        _held = TrainingHandle(model).copy_local_tensors(), optimizer.state_dict()
+    with TrainingHandle(model).average_of_step(evaluates=True, asks_once=True):
+        _held = optimizer.state_dict()
         found["evaluating and saving"] = host_bytes()
     return found
 

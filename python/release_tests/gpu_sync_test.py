@@ -35,6 +35,7 @@ class CountsTest(unittest.TestCase):
         self.assertLess(counts["operations"], 6000)
         self.assertLess(counts["host_waits"], 10)
         self.assertLess(counts["blocking_bytes"], 0.1)
+        self.assertLess(counts["held_bytes"], 13)
 
     def test_more_tensors_add_no_launches_and_replicas_hold_the_state_once(self):
         def counted(tensors):
@@ -46,7 +47,7 @@ class CountsTest(unittest.TestCase):
         for name in "host_waits", "nccl_kernels":
             self.assertEqual(many[name], few[name])
         self.assertLess(many["operations"], 1.5 * few["operations"])
-        self.assertLess(many["held_bytes"], 0.65 * 20)
+        self.assertLess(many["held_bytes"], 0.65 * 13)
 
 
 def ragged_net(dtype=torch.float32):

@@ -76,10 +76,12 @@ def _work(name: str, rank: int, count: int, function: Callable[[], Any]) -> None
 class Sites:
     """Site folders in the current directory, and the jobs that were started on them."""
 
-    def __init__(self, count: int, store: str, spare: int = 0) -> None:
+    def __init__(self, count: int, store: str, spare: int = 0, relay: str = "") -> None:
         self._first = _free_ports(_PORTS_OF_SITE * (count + spare))
+        self._has_relay = bool(relay)
         self._jobs: dict[str, list[Any]] = {}
         command = [sys.executable, "-m", "starling", "sites", "--out=sites", f"--store={store}"]
+        command += [f"--relay={relay}"] if relay else []
         subprocess.run(
             [*command, *map(self._address, range(count))], check=True, capture_output=True
         )
@@ -90,10 +92,16 @@ class Sites:
         subprocess.run([*command, self._address(site)], check=True, capture_output=True)
 
     def _address(self, site: int) -> str:
+        if self._has_relay:
+            return f"lab{site}"
         return f"127.0.0.1:{self._first + _PORTS_OF_SITE * site}"
 
     def folder(self, site: int) -> str:
         return "sites/" + self._address(site).replace(":", "_")
+
+    def status(self, *flags: str) -> str:
+        command = [sys.executable, "-m", "starling", "status", f"--site={self.folder(0)}", *flags]
+        return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False).stdout
 
     def start(self, name: str, processes: int, function: Callable[[], Any]) -> None:
         fork = multiprocessing.get_context("fork")
@@ -127,12 +135,12 @@ class Sites:
 
 
 @contextlib.contextmanager
-def sites(count: int, store: str = "./store", spare: int = 0) -> Iterator[Sites]:
+def sites(count: int, store: str = "./store", spare: int = 0, relay: str = "") -> Iterator[Sites]:
     before = os.getcwd()
     with tempfile.TemporaryDirectory() as folder:
         os.chdir(folder)
         try:
-            with contextlib.closing(Sites(count, store, spare)) as made:
+            with contextlib.closing(Sites(count, store, spare, relay)) as made:
                 yield made
         finally:
             os.chdir(before)

@@ -17,6 +17,7 @@ from starling._frameworks._accelerate_checkpoints import (
 )
 from starling._frameworks._accelerator import in_place_of_ddp, warn_if_dispatched
 from starling._loop._data_parallel import DataParallel
+from starling._loop._handle import TrainingHandle
 from starling._sites import _loaders
 from starling._sites._site import Site
 
@@ -77,6 +78,16 @@ def _prepare_for_site(accelerator: "Accelerator", site: Site) -> None:
     vars(accelerator).update(
         prepare_data_loader=prepare_data_loader, prepare_scheduler=prepare_scheduler
     )
+
+
+def _log_metrics_too(accelerator: "Accelerator", wrappers: list[DataParallel]) -> None:
+    original_log = accelerator.log
+
+    def log(values: dict[str, object], *arguments: Any, **options: Any) -> None:
+        own = TrainingHandle(wrappers[-1]).log_values() if wrappers else {}
+        original_log({**own, **values}, *arguments, **options)
+
+    vars(accelerator).update(log=log)
 
 
 def _check_wrapped(accelerator: "Accelerator", model: torch.nn.Module) -> None:
@@ -155,6 +166,7 @@ def prepare(
         add_checkpoints = checkpoint_each_shard if is_sharded else checkpoint_each_worker
         add_checkpoints(accelerator, accelerator._starling_wrappers)
         _watch_loaders(accelerator, accelerator._starling_wrappers)
+        _log_metrics_too(accelerator, accelerator._starling_wrappers)
     site = Site.from_options(options)
     if site and not accelerator._starling_site:
         accelerator._starling_site = site

@@ -142,7 +142,7 @@ class Strategy(DDPStrategy):
         # took shares the weights' memory.
         with contextlib.ExitStack() as stack:
             for model in to_average_for_saving(self.models):
-                stack.enter_context(model.averaged())
+                stack.enter_context(TrainingHandle(model).average_of_step(evaluates=False))
             state = self._convert_stateful_objects_in_state(state, filter=filter or {})
             if self.is_global_zero:
                 for key, value in state.items():

@@ -16,6 +16,7 @@ from starling._errors import ConfigError
 from starling._frameworks import _accelerate_fsdp, _hf_checkpoints
 from starling._frameworks._accelerator import averaged_for, in_place_of_ddp, warn_if_dispatched
 from starling._frameworks._callback_edits import CallbackEdits
+from starling._frameworks._hf_checkpoint_choice import CheckpointChoice
 from starling._frameworks._hf_site_loop import LAUNCH_ADVICE, NO_FOLDER, SiteLoop
 from starling._frameworks._shard_files import ShardFiles, plain_optimizers
 from starling._loop._data_parallel import DataParallel
@@ -206,6 +207,7 @@ class Trainer(transformers.Trainer):
     _averages_tokens_in_worker = False
     _until_saved: contextlib.ExitStack | None = None  # It spans a checkpoint and its callbacks.
     _final_edits: CallbackEdits | None = None
+    _checkpoint_choice: CheckpointChoice | None = None
 
     def __init__(
         self,
@@ -404,7 +406,8 @@ class Trainer(transformers.Trainer):
         if checkpoint is True:
             checkpoint = get_last_checkpoint(self.args.output_dir) or checkpoint
         if isinstance(checkpoint, str | os.PathLike):
-            return _hf_checkpoints.complete_checkpoint(checkpoint)
+            self._checkpoint_choice = CheckpointChoice(checkpoint)
+            return self._checkpoint_choice.usable
         return checkpoint
 
     def set_initial_training_values(
@@ -431,12 +434,18 @@ class Trainer(transformers.Trainer):
         super()._load_rng_state(None if checkpoint == NO_FOLDER else checkpoint)
 
     def _averaged(self, call: str) -> contextlib.AbstractContextManager[None]:
+        evaluates = call != "save_model"
         if self._site_loop:
-            return self._site_loop.averaged(evaluates=call != "save_model")
+            return self._site_loop.averaged(evaluates)
         if self.starling is None:
             return contextlib.nullcontext()
-        exact = not TrainingHandle(self.starling).is_auto or self.control.should_training_stop
-        return averaged_for(f"trainer.{call}()", [self.starling], exact)
+        is_final = self.control.should_training_stop
+        return averaged_for(f"trainer.{call}()", [self.starling], evaluates, is_final)
+
+    def log(self, logs: dict[str, float], *arguments: Any, **options: Any) -> None:
+        if self.starling is not None and "loss" in logs:
+            logs.update(TrainingHandle(self.starling).log_values())
+        super().log(logs, *arguments, **options)
 
     def evaluate(self, *arguments: Any, **options: Any) -> dict[str, float]:
         with self._averaged("evaluate"):
@@ -464,6 +473,8 @@ class Trainer(transformers.Trainer):
 
     def _save_checkpoint(self, *arguments: Any, **options: Any) -> None:
         run = self.starling
+        if self._checkpoint_choice:
+            self._checkpoint_choice.protect_unreadable(self)
         with contextlib.ExitStack() as own_stack:
             # A callback may save inside an evaluation, whose average ends first.
             if run and not (TrainingHandle(run).is_inside_averaged or self._options.get("legacy")):

@@ -42,6 +42,7 @@ _SITE_NEEDS = [
     (_LOOP, "_broadcast_sigterm_tensor _should_accumulate _should_check_val_fx", "site="),
     (f"{_LOOP}.__init__", "_batches_that_stepped", "site="),
     (f"{_TRAINER}.loops.fit_loop:_FitLoop.__init__", "_data_fetcher", "site="),
+    (f"{_TRAINER}:Trainer.__init__", "_checkpoint_connector", "site="),
 ]
 _FSDP_NEEDS = [
     (

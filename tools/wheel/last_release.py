@@ -19,6 +19,12 @@ RELEASE = "49ad9885"
 LEFT_OUT: list[str] = [
     # It expects method="auto" to name methods/low_bandwidth.
     "low_bandwidth_test.py:test_a_resume_keeps_the_choice_and_so_do_the_printed_settings",
+    # It expects evaluations to repeat the outer model.
+    "low_bandwidth_test.py:test_under_auto_only_the_last_iteration_averages_exactly",
+    # They call the private TrainingHandle.copy_local_tensors.
+    "gpu_site_bytes_test.py:test_an_outer_step_copies_only_its_fragment",
+    "gpu_site_bytes_test.py:test_four_processes_hold_the_outer_state_once",
+    "gpu_site_bytes_test.py:test_two_processes_hold_the_outer_state_once",
 ]
 
 

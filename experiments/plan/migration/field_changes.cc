@@ -161,6 +161,8 @@ constexpr FieldChange kChanges[] = {
     {4, kAdded, "Train.workers_per_pass", ""},
     {5, kAdded, "built_in.OverlappedDilocoConfig.fragments", ""},
     {5, kAdded, "built_in.OverlappedDilocoConfig.scale_inner_lr", ""},
+    {5, kAdded, "built_in.OverlappedDilocoConfig.bfloat16_state", ""},
+    {5, kAdded, "built_in.OverlappedDilocoConfig.spike_factor", ""},
     {5, kAdded, "built_in.OverlappedDilocoConfig.row_weights", ""},
 };
 

@@ -30,6 +30,7 @@ plugin_library(
         "row_weights.cc",
         "row_weights.h",
         "screening.cc",
+        "spike_watch.cc",
         "streamed_pieces.cc",
         "streamed_pieces.h",
         "sweep_kernel.cc",
@@ -39,7 +40,7 @@ plugin_library(
         "weight_rounding.cc",
         "weight_rounding.h",
     ],
-    hdrs = ["overlapped_factors.h", "screening.h"],
+    hdrs = ["overlapped_factors.h", "screening.h", "spike_watch.h"],
     interface = "//optim:algorithm",
     test_deps = [
         "//comm:communicator",
@@ -73,6 +74,7 @@ plugin_library(
         "//optim:exact_average",
         "//optim:fragment_schedule",
         "//optim:mixer",
+        "//optim:outliers",
         "//optim:row_squares",
         "//optim:server_state",
         "//optim:stream_control",
@@ -119,7 +121,7 @@ starling_test(
 
 starling_test(
     name = "screening_test",
-    deps = [":diloco", "//core:status", "//optim/testing:algorithm_testing"],
+    deps = [":diloco", "//core:status", "//optim:outliers", "//optim/testing:algorithm_testing"],
 )
 
 starling_test(

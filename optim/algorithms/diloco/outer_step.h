@@ -43,10 +43,14 @@ class OuterStep {
     ASSIGN_OR_RETURN(anchor_, MakeArena(x.count, x.type, place_));
     momentum_ = Arena();
     if (mu_ != 0 && !(defers && place_ == Place::kHost)) {
-      ASSIGN_OR_RETURN(momentum_, MakeArena(x.count, x.type, place_));
+      const DType type = has_narrow_momentum_ ? DType::kBF16 : x.type;
+      ASSIGN_OR_RETURN(momentum_, MakeArena(x.count, type, place_));
     }
     return Move(x, anchor_.buffer());
   }
+
+  // Before a Start that does not defer, it says whether b is to have bfloat16.
+  void set_narrow_momentum(bool is_narrow) { has_narrow_momentum_ = is_narrow; }
 
   Place place() const { return place_; }
   bool is_apart() const { return is_apart_; }  // from x
@@ -129,6 +133,7 @@ class OuterStep {
     if (mu == 0) return ops::Axpy(-eta_ * scale, d, a);
     const Buffer b = momentum().Slice(range.offset, range.count);
     ops::WeightedSum({{mu, b}, {scale, d}}, b);
+    if (!nesterov_ && has_narrow_momentum_) return ops::WeightedSum({{1, a}, {-eta_, b}}, a);
     if (!nesterov_) return ops::Axpy(-eta_, b, a);
     ops::WeightedSum({{1, a}, {-eta_ * scale, d}, {-eta_ * mu, b}}, a);
   }
@@ -148,6 +153,7 @@ class OuterStep {
 
   const double eta_, mu_;
   const bool nesterov_;
+  bool has_narrow_momentum_ = false;
   bool is_apart_ = false;
   Place place_ = Place::kHost;
   Arena anchor_, momentum_;

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <utility>
 
+#include "absl/container/inlined_vector.h"
 #include "core/device/arena.h"
 #include "core/device/device.h"
 #include "core/device/extensions.h"
@@ -35,6 +36,9 @@ absl::Status OuterVectors::Start(const Worker& worker, const StreamedPieces* pie
                                  absl::Span<const DType> stored_types) {
   pieces_ = pieces;
   x_ = x;
+  has_narrow_state_ = allows_narrow_state_ && x.type == DType::kF32 &&
+                      dynamic_cast<const ChunkwiseCompressor*>(worker.mixing.compressor) != nullptr;
+  outer_.set_narrow_momentum(has_narrow_state_);
   RETURN_IF_ERROR(outer_.Start(x, worker.mixing));
   ASSIGN_OR_RETURN(start_, MakeArena(x.count, x.type, place()));
   RETURN_IF_ERROR(outer_.Move(x, start()));
@@ -48,13 +52,14 @@ absl::Status OuterVectors::Start(const Worker& worker, const StreamedPieces* pie
   return absl::OkStatus();
 }
 
-void OuterVectors::UseAverage(ExactAverage* average) {
+absl::Status OuterVectors::UseAverage(ExactAverage* average) {
   average_ = average;
   sweeps_.reset();
   const ChunkwiseCompressor* const compressor = average->chunkwise();
   if (compressor != nullptr && SweepPlan::Suits(*compressor) && x_.place != Place::kVirtual) {
     sweeps_.emplace(pieces_->layout(), *compressor, x_.type);
   }
+  return has_narrow_state_ ? average->NarrowResidual() : absl::OkStatus();
 }
 
 absl::Status OuterVectors::MoveTo(Place target) {
@@ -68,7 +73,8 @@ absl::Status OuterVectors::MoveTo(Place target) {
   vectors.push_back(average_->residual());
   std::vector<Arena> others = std::exchange(left_on_host_, {});
   for (size_t i = others.size(); i < vectors.size(); ++i) {
-    ASSIGN_OR_RETURN(others.emplace_back(), MakeArena(vectors[i]->count(), x_.type, target));
+    const Buffer vector = vectors[i]->buffer();
+    ASSIGN_OR_RETURN(others.emplace_back(), MakeArena(vector.count, vector.type, target));
   }
   for (size_t i = 0; i < vectors.size(); ++i) {
     if (!vectors[i]->empty()) ops::Copy(vectors[i]->buffer(), others[i].buffer());
@@ -81,6 +87,13 @@ absl::Status OuterVectors::MoveTo(Place target) {
   scratch_ = std::move(scratch);
   device_dots_ = std::move(device_dots);
   return absl::OkStatus();
+}
+
+Buffer OuterVectors::WideMomentumOf(const Range& range, Buffer scratch) {
+  if (!has_narrow_state_) return MomentumOf(range);
+  const Buffer wide = scratch.Slice(0, range.count);
+  ops::Convert(MomentumOf(range), wide);
+  return wide;
 }
 
 // It holds a piece of x, of D_i or of the mean.
@@ -135,7 +148,7 @@ void OuterVectors::AddDots(const Range& range, Dots wanted, ProgressDots* dots) 
   const Buffer d = StartOf(range);
   dots->dd += ops::Dot(d, d);
   if (wanted != Dots::kWithMomentum) return;
-  const Buffer b = MomentumOf(range);
+  const Buffer b = WideMomentumOf(range, scratch_.buffer());
   dots->db += ops::Dot(d, b);
   dots->bb += ops::Dot(b, b);
 }
@@ -173,7 +186,7 @@ void OuterVectors::SweepChunk(int piece, const SweptChunk& chunk, Buffer x,
   const SweptVectors vectors{x, StartOf(range), outer_.anchor(range)};
   const Buffer d = chunk.scratch;
   if (restart == nullptr) {
-    const Buffer b = progress->dots == Dots::kWithMomentum ? MomentumOf(range) : Buffer();
+    const Buffer b = progress->dots == Dots::kWithMomentum ? WideMomentumOf(range, d) : Buffer();
     chunk.dots->Add(FusedProgress(vectors, progress->scale, b));
     return;
   }
@@ -187,7 +200,8 @@ void OuterVectors::SweepChunk(int piece, const SweptChunk& chunk, Buffer x,
     ops::Copy(vectors.start, x);
   }
   if (restart->row_weights != nullptr) restart->row_weights->ApplyTo(chunk.tensor, range, d);
-  average_->EncodeChunk(piece, range, chunk.message_offset, d, restart->forgets_errors,
+  average_->EncodeChunk(piece, range, chunk.message_offset, d, chunk.second_scratch,
+                        restart->forgets_errors,
                         {EndOf(vectors.start), EndOf(x), EndOf(vectors.anchor)});
 }
 
@@ -252,10 +266,10 @@ absl::StatusOr<ProgressDots> OuterVectors::TakeProgressAndRestart(const Turn& tu
   return Sweep(turn, &progress, &restart);
 }
 
-absl::Status OuterVectors::ReceiveMean(int piece, double scale, double momentum) {
+absl::Status OuterVectors::ReceiveMean(int piece, double scale, double momentum, bool applies) {
   const bool is_encoded = average_->chunkwise() != nullptr;
   RETURN_IF_ERROR(is_encoded ? average_->EndEncoded(piece) : average_->End(piece));
-  if (!average_->counted_any(piece)) return absl::OkStatus();
+  if (!average_->counted_any(piece)) return applies ? ApplyMeanToPiece(piece) : absl::OkStatus();
   if (!by_chunks()) {
     if (is_encoded) RETURN_IF_ERROR(average_->DecodeTo(piece, Scratch(piece)));
     outer_.Take(pieces_->range(piece), Scratch(piece), scale, momentum);
@@ -264,11 +278,13 @@ absl::Status OuterVectors::ReceiveMean(int piece, double scale, double momentum)
   std::atomic<bool> is_damaged{false};
   sweeps_->Sweep(piece, [&](const SweptChunk& chunk) {
     const Range& range = chunk.elements;
-    const void* upcoming[2] = {EndOf(outer_.anchor(range))};
-    if (momentum != 0) upcoming[1] = EndOf(MomentumOf(range));
-    const UpcomingChunks used(upcoming, momentum == 0 ? 1 : 2);
-    if (average_->DecodeChunk(piece, chunk.message_offset, chunk.scratch, used)) {
+    const Buffer x = x_.Slice(range.offset, range.count);
+    absl::InlinedVector<const void*, 4> upcoming = {EndOf(outer_.anchor(range))};
+    if (momentum != 0) upcoming.push_back(EndOf(MomentumOf(range)));
+    if (applies) upcoming.insert(upcoming.end(), {EndOf(x), EndOf(StartOf(range))});
+    if (average_->DecodeChunk(piece, chunk.message_offset, chunk.scratch, upcoming)) {
       outer_.Take(range, chunk.scratch, scale, momentum);
+      if (applies) ApplyMeanToChunk(range, x);
     } else {
       is_damaged = true;
     }
@@ -284,21 +300,26 @@ absl::Status OuterVectors::VisitMean(int piece, double scale, double momentum, b
   return absl::OkStatus();
 }
 
-absl::Status OuterVectors::ApplyMean(const Turn& turn) {
-  for (const int piece : pieces_->Of(turn)) {
-    const Range& whole = pieces_->range(piece);
-    ASSIGN_OR_RETURN(const Buffer x, LoadX(piece));
-    if (by_chunks()) {
-      sweeps_->Sweep(piece, [&](const SweptChunk& chunk) {
-        const Range& range = chunk.elements;
-        if (rounding_.rounds_any()) return ApplyMeanTo(range, PartOf(x, whole, range));
-        FusedApplyMean({PartOf(x, whole, range), StartOf(range), outer_.anchor(range)});
-      });
-    } else {
-      ApplyMeanTo(whole, x);
-    }
-    RETURN_IF_ERROR(StoreX(piece, x));
+void OuterVectors::ApplyMeanToChunk(const Range& range, Buffer x) {
+  if (rounding_.rounds_any()) return ApplyMeanTo(range, x);
+  FusedApplyMean({x, StartOf(range), outer_.anchor(range)});
+}
+
+absl::Status OuterVectors::ApplyMeanToPiece(int piece) {
+  const Range& whole = pieces_->range(piece);
+  ASSIGN_OR_RETURN(const Buffer x, LoadX(piece));
+  if (by_chunks()) {
+    sweeps_->Sweep(piece, [&](const SweptChunk& chunk) {
+      ApplyMeanToChunk(chunk.elements, PartOf(x, whole, chunk.elements));
+    });
+  } else {
+    ApplyMeanTo(whole, x);
   }
+  return StoreX(piece, x);
+}
+
+absl::Status OuterVectors::ApplyMean(const Turn& turn) {
+  for (const int piece : pieces_->Of(turn)) RETURN_IF_ERROR(ApplyMeanToPiece(piece));
   return absl::OkStatus();
 }
 

@@ -47,7 +47,8 @@ class OuterVectors {
     RowWeights* row_weights = nullptr;
   };
 
-  explicit OuterVectors(const built_in::OverlappedDilocoConfig& config) : outer_(config) {}
+  explicit OuterVectors(const built_in::OverlappedDilocoConfig& config)
+      : outer_(config), allows_narrow_state_(config.bfloat16_state()) {}
 
   // Begins at a = s_i = x. `pieces` must outlive this object.
   absl::Status Start(const Worker& worker, const StreamedPieces* pieces, Buffer x,
@@ -56,7 +57,7 @@ class OuterVectors {
   bool rounds_any() const { return rounding_.rounds_any(); }
 
   // Gives the average of the D_i, before any of the following. It is not owned.
-  void UseAverage(ExactAverage* average);
+  absl::Status UseAverage(ExactAverage* average);
 
   // Moves these vectors and the average's residual. If there is no room, nothing changes.
   absl::Status MoveTo(Place place);
@@ -72,7 +73,9 @@ class OuterVectors {
                                                       const Restart& restart);
 
   // Ends the average of a piece. If any worker has counted, a steps by `scale` times the mean.
-  absl::Status ReceiveMean(int piece, double scale, double momentum);
+  // With `applies`, the same sweep also does ApplyMean, which `applies_in_one_sweep` must allow.
+  absl::Status ReceiveMean(int piece, double scale, double momentum, bool applies);
+  bool applies_in_one_sweep() const { return by_chunks() && x_.place == Place::kHost; }
 
   // Shows that mean to a joiner, who `repeats` the step.
   absl::Status VisitMean(int piece, double scale, double momentum, bool repeats,
@@ -97,6 +100,7 @@ class OuterVectors {
   Buffer MomentumOf(const Range& range) {
     return outer_.momentum().Slice(range.offset, range.count);
   }
+  Buffer WideMomentumOf(const Range& range, Buffer scratch);
   Buffer Scratch(int piece) const;
   absl::StatusOr<Buffer> LoadX(int piece);
   absl::Status StoreX(int piece, Buffer values);
@@ -106,11 +110,13 @@ class OuterVectors {
   absl::Status SweepByChunks(int piece, const Progress* progress, const Restart* restart);
   void SweepChunk(int piece, const SweptChunk& chunk, Buffer x, const Progress* progress,
                   const Restart* restart);
+  absl::Status ApplyMeanToPiece(int piece);
   absl::Status SweepWholePiece(int piece, const Progress* progress, const Restart* restart);
 
   // These take the elements `range` of x, or write those of D_i to `d`.
   void SubtractX(const Range& range, Buffer x, double scale);
   void RestartFrom(const Range& range, double own_share, Buffer d);
+  void ApplyMeanToChunk(const Range& range, Buffer x);
   void ApplyMeanTo(const Range& range, Buffer x);
 
   void AddDots(const Range& range, Dots wanted, ProgressDots* dots);
@@ -118,6 +124,8 @@ class OuterVectors {
   absl::StatusOr<ProgressDots> TakeDots(Dots wanted);
 
   OuterStep outer_;
+  const bool allows_narrow_state_;
+  bool has_narrow_state_ = false;
   const StreamedPieces* pieces_ = nullptr;
   ExactAverage* average_ = nullptr;
   std::vector<DType> stored_types_;

@@ -102,6 +102,21 @@ std::vector<std::vector<float>> WeightsAfter(const SweptRun& run) {
   return x;
 }
 
+TEST(OuterVectors, Bfloat16StateChangesTheWeightsByFarLessThanTheyHaveMoved) {
+  SweptRun run{"fragments: 4 outer_momentum: 0.6", {{37, 129}, {9, 1000}}, 4, 12};
+  const std::vector<float> wide = WeightsAfter(run)[0];
+  run.config += " bfloat16_state: true";
+  const std::vector<float> narrow = WeightsAfter(run)[0];
+  double moved = 0;
+  double changed = 0;
+  for (size_t i = 0; i < wide.size(); ++i) {
+    moved += std::abs(wide[i]);
+    changed += std::abs(wide[i] - narrow[i]);
+  }
+  EXPECT_GT(changed, 0);
+  EXPECT_LT(changed, moved / 256);
+}
+
 TEST(OuterVectors, FusedSweepsGiveTheBitsOfSeparateOperations) {
   const std::string slow_link =
       "fragments: 16 scale_inner_lr: true outer_momentum: 0.6 row_weights: true";

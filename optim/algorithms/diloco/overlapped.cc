@@ -19,6 +19,7 @@
 #include <algorithm>
 #include <cmath>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <numeric>
 #include <optional>
@@ -39,6 +40,7 @@
 #include "optim/algorithms/diloco/overlapped_factors.h"
 #include "optim/algorithms/diloco/row_weights.h"
 #include "optim/algorithms/diloco/screening.h"
+#include "optim/algorithms/diloco/spike_watch.h"
 #include "optim/algorithms/diloco/streamed_pieces.h"
 #include "optim/exact_average.h"
 #include "optim/row_squares.h"
@@ -53,11 +55,15 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
  public:
   static absl::StatusOr<std::unique_ptr<Algorithm>> Create(const OverlappedDilocoConfig& config,
                                                            const Context&) {
+    if (config.spike_factor() > 0 && config.spike_factor() < 2) {
+      return absl::InvalidArgumentError(absl::StrCat("spike_factor is ", config.spike_factor(),
+                                                     "; it must be at least 2, or 0 for no limit"));
+    }
     return std::make_unique<OverlappedDiloco>(config);
   }
 
   explicit OverlappedDiloco(const OverlappedDilocoConfig& config)
-      : config_(config), vectors_(config) {
+      : config_(config), vectors_(config), spikes_(config.spike_factor()) {
     timetable_.fragments = std::max(config.fragments(), 1);
     timetable_.delay = config.delay();
   }
@@ -93,7 +99,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     by_piece.is_live |= sends_from_host_;  // It then makes no room for messages yet.
     ASSIGN_OR_RETURN(average_, ExactAverage::Create(by_piece, x.type));
     may_move_state_ = sends_from_host_ && average_->KeepMessagesOnHost();
-    vectors_.UseAverage(average_.get());
+    RETURN_IF_ERROR(vectors_.UseAverage(average_.get()));
     if (config_.row_weights()) row_weights_.emplace(&pieces_.layout());
     members_.resize(worker.count);
     std::iota(members_.begin(), members_.end(), 0);
@@ -120,29 +126,12 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
       const bool is_due = config_.has_delay() && info.step == last_mixing_step_ + config_.delay();
       if (!applies_mean_.value_or(is_due) || last_mixing_step_ < 0) return absl::OkStatus();
     }
-    RETURN_IF_ERROR(Quiesce());
-    for (int64_t fragment = unapplied_.first; fragment < unapplied_.end; ++fragment) {
-      if (!turn.Contains(fragment)) RETURN_IF_ERROR(vectors_.ApplyMean({fragment, fragment + 1}));
-    }
+    RETURN_IF_ERROR(ApplyMeansBeside(turn));
     if (streams()) unapplied_ = turn;
     return turn.empty() ? absl::OkStatus() : Send(info, turn);
   }
 
-  absl::Status Quiesce() override {
-    if (!is_in_flight_) return absl::OkStatus();
-    is_in_flight_ = false;
-    if (screen_) RETURN_IF_ERROR(EndWeighing().status());
-    if (row_weights_) RETURN_IF_ERROR(row_weights_->End(weights_by_rank_));
-    if (empty_sum_ != nullptr) RETURN_IF_ERROR(std::exchange(empty_sum_, nullptr)->Wait());
-    has_weight_ = false;
-    for (const int piece : pieces_.Of(unapplied_)) {
-      RETURN_IF_ERROR(vectors_.ReceiveMean(piece, idle_factor_, scales_.momentum));
-      has_weight_ = average_->counted_any(piece);
-    }
-    if (has_weight_) ReportSharesOfTokens();
-    const bool is_shown = worker().on_outer_step && (has_weight_ || shows_every_turn());
-    return is_shown ? worker().on_outer_step() : absl::OkStatus();
-  }
+  absl::Status Quiesce() override { return EndExchange(/*applies=*/false); }
 
   // The mean of s_i - x_i is still the workers' mean progress.
   absl::Status OnNewParameters() override { return absl::OkStatus(); }
@@ -150,6 +139,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
   absl::Status OnMembership(const Membership& membership) override {
     members_ = membership.living();
     average_->SetMembers(membership);
+    screened_.reports.clear();  // A joiner lacks them.
     return absl::OkStatus();
   }
 
@@ -157,6 +147,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     RETURN_IF_ERROR(VisitShared(visitor));
     RETURN_IF_ERROR(visitor->Visit("interval_start", vectors_.start()));
     if (streams()) RETURN_IF_ERROR(tokens_.VisitState(visitor));
+    if (screens_spikes()) RETURN_IF_ERROR(spikes_.VisitState(visitor));
     if (weights_rows()) RETURN_IF_ERROR(row_weights_->VisitState(visitor));
     return average_->VisitState(visitor);
   }
@@ -199,6 +190,13 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
   }
   Place state_place() const override { return vectors_.place(); }
 
+  void SetReport(const TimingReport& report) override { report_ = report; }
+  std::map<int, TimingReport> reports() const override { return earlier_reports_; }
+
+  NormGrade GradeDistance(double distance, double norm_of_anchor) const override {
+    return spikes_.GradeProgress(distance, norm_of_anchor);
+  }
+
   std::string TakeWarning() override { return std::exchange(warning_, ""); }
 
   CatchUp* catch_up() override { return this; }
@@ -235,6 +233,11 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
   bool shows_every_turn() const { return streams() || config_.scale_inner_lr(); }
 
   bool weights_rows() const { return row_weights_ && !inner_is_sgd_; }
+
+  // Under client sampling or forged messages, the norms would not be those of the mean.
+  bool screens_spikes() const {
+    return config_.spike_factor() > 0 && worker().conditions == nullptr;
+  }
 
   absl::Status CheckDelay(int64_t interval) const {
     if (config_.delay() < interval || (streams() && config_.delay() == interval)) {
@@ -280,16 +283,46 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     ClearMomentumIfItEnds(std::exchange(scales_.momentum, momentum));
   }
 
+  absl::Status EndExchange(bool applies) {
+    if (!is_in_flight_) return absl::OkStatus();
+    is_in_flight_ = false;
+    if (screen_) RETURN_IF_ERROR(EndWeighing().status());
+    if (row_weights_) RETURN_IF_ERROR(row_weights_->End(screened_.weights, screened_.rejected));
+    if (empty_sum_ != nullptr) RETURN_IF_ERROR(std::exchange(empty_sum_, nullptr)->Wait());
+    has_weight_ = false;
+    for (const int piece : pieces_.Of(unapplied_)) {
+      RETURN_IF_ERROR(vectors_.ReceiveMean(piece, idle_factor_, scales_.momentum, applies));
+      has_weight_ = average_->counted_any(piece);
+    }
+    if (has_weight_) ReportSharesOfTokens();
+    const bool is_shown = worker().on_outer_step && (has_weight_ || shows_every_turn());
+    return is_shown ? worker().on_outer_step() : absl::OkStatus();
+  }
+
+  // The fragments of `turn` get their mean when they begin their next interval.
+  absl::Status ApplyMeansBeside(const Turn& turn) {
+    const bool are_apart = turn.end <= unapplied_.first || unapplied_.end <= turn.first;
+    if (is_in_flight_ && are_apart && vectors_.applies_in_one_sweep()) {
+      return EndExchange(/*applies=*/true);
+    }
+    RETURN_IF_ERROR(Quiesce());
+    for (int64_t fragment = unapplied_.first; fragment < unapplied_.end; ++fragment) {
+      if (!turn.Contains(fragment)) RETURN_IF_ERROR(vectors_.ApplyMean({fragment, fragment + 1}));
+    }
+    return absl::OkStatus();
+  }
+
   absl::Status Send(const StepInfo& info, const Turn& turn) {
     const int64_t interval =
         streams() ? timetable_.interval : std::max<int64_t>(info.step - last_mixing_step_, 1);
     const int64_t round = streams() ? info.step : info.round;
     const OverlapFactors factors = FactorsFor(config_, SettingFor(interval));
-    const bool weighs = info.tokens || config_.has_reject_above();
+    const bool weighs = info.tokens || config_.has_reject_above() || screens_spikes() || report_;
     const bool agrees_on_momentum = weighs && config_.scale_inner_lr();
     scales_.lr = factors.lr_scale;
     if (!agrees_on_momentum) SetMomentum(factors.momentum);
     last_mixing_step_ = info.step;
+    earlier_reports_ = std::exchange(screened_.reports, {});
 
     const bool has_errors = worker().mixing.compressor != nullptr;
     const bool may_undo = config_.scale_inner_lr() && factors.momentum != 0 && has_errors;
@@ -318,15 +351,25 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
       ASSIGN_OR_RETURN(const bool undoes_momentum, UndoesMomentum(dots));
       restart.forgets_errors |= undoes_momentum;
     }
+    // A worker with SGD takes part only where the others may have another optimizer.
+    const bool sends_rows = ExchangesRowsIn(info.step) && (weights_rows() || info.tokens);
+    std::optional<std::vector<float>> row_squares;
+    if (sends_rows && weights_rows()) {
+      ASSIGN_OR_RETURN(row_squares, TakeRowSquares(turn));
+    }
+    Contribution own;
+    bool is_rejected = false;
     if (weighs) {
-      ASSIGN_OR_RETURN(Contribution own, OwnContribution(info, turn, trained, dots.dd));
+      ASSIGN_OR_RETURN(own, OwnContribution(info, turn, trained, dots.dd));
       if (agrees_on_momentum) own.momentum = factors.momentum;
-      ASSIGN_OR_RETURN(const bool is_rejected, BeginWeighing(round, own));
+      if (screens_spikes()) RETURN_IF_ERROR(GradeNorms(info, turn, row_squares, &own));
+      ASSIGN_OR_RETURN(is_rejected, BeginWeighing(round, own));
       if (is_rejected) RETURN_IF_ERROR(DiscardLocalState(turn, is_one_sweep));
     }
-    // A worker with SGD takes part only where the others may have another optimizer.
-    if (ExchangesRowsIn(info.step) && (weights_rows() || info.tokens)) {
-      RETURN_IF_ERROR(BeginRowSquares(turn, round));
+    if (sends_rows) {
+      if (!row_squares) row_squares.emplace();
+      RETURN_IF_ERROR(
+          row_weights_->Begin(worker(), members_, round, pieces_.Of(turn), *row_squares));
     }
     if (!is_one_sweep) RETURN_IF_ERROR(vectors_.RestartInterval(turn, restart));
     if (is_chunkwise) RETURN_IF_ERROR(average_->BeginEncoded(round, pieces_.Of(turn)));
@@ -335,6 +378,47 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     if (pieces_.Of(turn).empty() && !screen_ && worker().is_live && members_.size() > 1) {
       ASSIGN_OR_RETURN(empty_sum_, worker().comm->AllReduceSum(members_, {1, round}, {}, {}));
     }
+    return screens_spikes() && !is_rejected ? AcceptOrDiscard(turn, own) : absl::OkStatus();
+  }
+
+  double ShareOf(const Turn& turn) const {
+    return static_cast<double>(turn.end - turn.first) / static_cast<double>(timetable_.fragments);
+  }
+
+  // Replicas of a shard count only along with tokens, so it passes those as OwnContribution does.
+  absl::StatusOr<double> NormOverShards(const StepInfo& info, double squares) {
+    double tokens = 0;
+    if (worker().sum_over_shards) {
+      RETURN_IF_ERROR(worker().sum_over_shards(&squares, info.tokens ? &tokens : nullptr));
+    }
+    return std::sqrt(squares);
+  }
+
+  absl::Status GradeNorms(const StepInfo& info, const Turn& turn,
+                          const std::optional<std::vector<float>>& row_squares, Contribution* own) {
+    const double to_whole_model = 1 / std::sqrt(ShareOf(turn));
+    own->progress.norm = to_whole_model * own->norm;
+    spikes_.ExpectStepLength(info.lr * own->steps);
+    if (!spikes_.IsUsualProgress(own->progress.norm)) {
+      const double of_shard = vectors_.NormOfAnchor();
+      ASSIGN_OR_RETURN(const double norm_of_anchor, NormOverShards(info, of_shard * of_shard));
+      own->progress.grade = spikes_.GradeProgress(own->progress.norm, norm_of_anchor);
+    }
+    if (!row_squares) return absl::OkStatus();
+    double squares = 0;
+    for (const float row : *row_squares) squares += std::isnan(row) ? 0 : row;
+    ASSIGN_OR_RETURN(const double norm, NormOverShards(info, squares));
+    own->gradients = {to_whole_model * norm, spikes_.GradeGradients(to_whole_model * norm)};
+    return absl::OkStatus();
+  }
+
+  // Only a worker with unusual norms can be rejected, so only that one waits for the others'.
+  absl::Status AcceptOrDiscard(const Turn& turn, const Contribution& own) {
+    if (own.progress.grade != NormGrade::kUsual || own.gradients.grade != NormGrade::kUsual) {
+      RETURN_IF_ERROR(Quiesce());
+      if (screened_.is_rejected) return DiscardLocalState(turn, /*has_restarted=*/true);
+    }
+    spikes_.Accept(own.progress, own.gradients, ShareOf(turn));
     return absl::OkStatus();
   }
 
@@ -376,6 +460,8 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     Contribution own;
     own.anchor = worker().is_live && turn.first == 0 ? ChecksumOfAnchor(info.round) : 0;
     own.steps = trained.steps;
+    own.report = report_.value_or(TimingReport());
+    own.sends_all = screens_spikes() || report_;
     if (trained.steps > 0) {
       own.tokens = trained.tokens / own.steps;
       own.norm = std::sqrt(squares);
@@ -396,36 +482,35 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     if (compressor == nullptr || compressor->summable() || config_.has_reject_above()) {
       return EndWeighing();
     }
-    if (std::isfinite(own.norm)) return false;
+    if (std::isfinite(own.norm) && std::isfinite(own.gradients.norm)) return false;
     SetOwnWeight(false);
     return true;
   }
 
   // Returns whether this worker is rejected.
   absl::StatusOr<bool> EndWeighing() {
-    ASSIGN_OR_RETURN(const Screened screened, screen_->End(worker(), {config_.reject_above()}));
+    const Screening rules{config_.reject_above(), /*norm_penalty=*/0, config_.spike_factor()};
+    ASSIGN_OR_RETURN(screened_, screen_->End(worker(), rules));
     screen_.reset();
-    average_->SetWeights(screened.weights);
-    weights_by_rank_ = screened.weights;
-    steps_by_rank_ = screened.steps;
-    if (screened.momentum >= 0) SetMomentum(screened.momentum);
+    average_->SetWeights(screened_.weights);
+    if (screened_.momentum >= 0) SetMomentum(screened_.momentum);
     double weights = 0;
     double tokens = 0;
     double most_tokens = 0;
     double most_steps = 0;
     for (const int rank : members_) {
-      const double weight = screened.weights[rank];
+      const double weight = screened_.weights[rank];
       if (weight == 0) continue;
       weights += weight;
-      tokens += weight * screened.steps[rank];
-      most_tokens = std::max(most_tokens, weight * screened.steps[rank]);
-      most_steps = std::max(most_steps, screened.steps[rank]);
+      tokens += weight * screened_.steps[rank];
+      most_tokens = std::max(most_tokens, weight * screened_.steps[rank]);
+      most_steps = std::max(most_steps, screened_.steps[rank]);
     }
     if (tokens > 0) {
       idle_factor_ = most_steps * weights / tokens;
       effective_workers_ = std::llround(kOneWorker * tokens / most_tokens);
     }
-    return screened.is_rejected;
+    return screened_.is_rejected;
   }
 
   // What has spoiled D_i has spoiled the other fragments, the inner optimizer and the error
@@ -443,8 +528,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     return row_weights_ && step / timetable_.interval % intervals == 0;
   }
 
-  absl::Status BeginRowSquares(const Turn& turn, int64_t round) {
-    if (inner_is_sgd_) return row_weights_->Begin(worker(), members_, round, pieces_.Of(turn), {});
+  absl::StatusOr<std::vector<float>> TakeRowSquares(const Turn& turn) {
     if (!given_squares_) {
       given_squares_.emplace();
       for (const int piece : pieces_.Of(turn)) {
@@ -452,15 +536,14 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
                                          pieces_.range(piece), &*given_squares_));
       }
     }
-    const std::vector<float> squares = *std::exchange(given_squares_, std::nullopt);
-    return row_weights_->Begin(worker(), members_, round, pieces_.Of(turn), squares);
+    return *std::exchange(given_squares_, std::nullopt);
   }
 
   // The average has reported the weights of one step of each worker.
   void ReportSharesOfTokens() const {
     if (worker().outcome == nullptr || idle_factor_ == 1) return;
     std::vector<double>& shares = worker().outcome->shares;
-    for (const int rank : members_) shares[rank] *= steps_by_rank_[rank];
+    for (const int rank : members_) shares[rank] *= screened_.steps[rank];
     const double total = std::accumulate(shares.begin(), shares.end(), 0.0);
     for (double& share : shares) share /= total;
   }
@@ -503,6 +586,8 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
   Timetable timetable_;
   StreamedPieces pieces_;
   OuterVectors vectors_;
+  SpikeWatch spikes_;
+  std::map<int, TimingReport> earlier_reports_;
   Buffer x_;
   Buffer g_;
   std::unique_ptr<ExactAverage> average_;
@@ -525,14 +610,14 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
   std::optional<bool> applies_mean_;
   int64_t trained_steps_ = 1;
   std::optional<std::vector<float>> given_squares_;
+  std::optional<TimingReport> report_;
 
   // These belong to the latest exchange.
   bool is_in_flight_ = false;
   bool has_weight_ = false;
   std::optional<PendingScreen> screen_;
   std::unique_ptr<Work> empty_sum_;
-  std::vector<double> weights_by_rank_;
-  std::vector<double> steps_by_rank_;
+  Screened screened_;
   double idle_factor_ = 1;  // the largest number of trained steps over their weighted mean
 };
 

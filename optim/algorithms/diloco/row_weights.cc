@@ -141,12 +141,13 @@ absl::Status RowWeights::Begin(const Worker& worker, absl::Span<const int> membe
   return worker.mixing.overlap ? absl::OkStatus() : work_->Wait();
 }
 
-absl::Status RowWeights::End(absl::Span<const double> weights) {
+absl::Status RowWeights::End(absl::Span<const double> weights, absl::Span<const int> rejected) {
   if (pieces_.empty()) return absl::OkStatus();
   const std::unique_ptr<Work> work = std::move(work_);
   if (work != nullptr) RETURN_IF_ERROR(work->Wait());
   std::vector<double> shares;  // by member
   for (const int rank : members_) {
+    if (absl::c_linear_search(rejected, rank)) absl::c_fill(codes_[shares.size()], kUnknownCode);
     // A worker that has idled in this turn counts in the next ones, for which the result is.
     const double weight = weights.empty() || weights[rank] == 0 ? 1 : weights[rank];
     const bool is_lost = work != nullptr && absl::c_linear_search(work->lost(), rank);

@@ -43,7 +43,8 @@ class RowWeights {
                      absl::Span<const int> pieces, absl::Span<const float> squares);
 
   // Waits for that exchange, if there is one. `weights` are the workers' by rank, or empty.
-  absl::Status End(absl::Span<const double> weights);
+  // The row squares of the `rejected` ranks count as unknown.
+  absl::Status End(absl::Span<const double> weights, absl::Span<const int> rejected);
 
   absl::Status VisitState(StateVisitor* visitor);
 

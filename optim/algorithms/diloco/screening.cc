@@ -2,10 +2,11 @@
 
 #include <algorithm>
 #include <cmath>
-#include <limits>
+#include <cstddef>
 #include <map>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "comm/communicator.h"
 #include "core/buffer.h"
 #include "core/status.h"
@@ -15,14 +16,38 @@ namespace {
 
 using Contributions = std::map<int, Contribution>;  // by rank
 
-double LargestNorm(const Contributions& all, double reject_above) {
+std::vector<int> RejectedRanks(const Contributions& all, const Screening& rules) {
   std::vector<double> norms;
+  std::vector<GradedNorm> progress;
+  std::vector<GradedNorm> gradients;
   for (const auto& [rank, one] : all) {
-    if (std::isfinite(one.norm) && one.tokens > 0) norms.push_back(one.norm);
+    if (one.tokens > 0) norms.push_back(one.norm);
+    progress.push_back(one.progress);
+    gradients.push_back(one.gradients);
   }
-  std::sort(norms.begin(), norms.end());
-  const double limit = norms.empty() ? 0 : reject_above * norms[(norms.size() - 1) / 2];
-  return limit > 0 ? limit : std::numeric_limits<double>::max();
+  const double limit = NormLimit(norms, rules.reject_above);
+  const std::vector<bool> by_progress = FindSpikes(progress, rules.spike_factor);
+  const std::vector<bool> by_gradients = FindSpikes(gradients, rules.spike_factor);
+  std::vector<int> rejected;
+  size_t index = 0;
+  for (const auto& [rank, one] : all) {
+    if (!(one.norm <= limit) || by_progress[index] || by_gradients[index]) rejected.push_back(rank);
+    ++index;
+  }
+  return rejected;
+}
+
+void CountRejections(const Screened& screened, const Contributions& all, AverageOutcome* outcome) {
+  const auto workers = static_cast<int>(screened.weights.size());
+  outcome->rejections_by_rank.resize(workers);
+  outcome->rejections_in_a_row.resize(workers);
+  for (int rank = 0; rank < workers; ++rank) {
+    if (screened.weights[rank] > 0 || all.count(rank) == 0) outcome->rejections_in_a_row[rank] = 0;
+  }
+  for (const int rank : screened.rejected) {
+    ++outcome->rejections_by_rank[rank];
+    ++outcome->rejections_in_a_row[rank];
+  }
 }
 
 }  // namespace
@@ -42,6 +67,7 @@ absl::Status PendingScreen::Begin(const Worker& worker, absl::Span<const int> me
   int64_t fields = own.anchor < 0 ? 2 : 3;
   if (own.steps >= 0) fields = 4;
   if (own.momentum >= 0) fields = 5;
+  if (own.sends_all) fields = offsetof(Contribution, sends_all) / sizeof(double);
   std::vector<Buffer> parts;
   for (const int rank : members) {
     all_[rank] = own;
@@ -74,11 +100,12 @@ absl::StatusOr<Screened> PendingScreen::End(const Worker& worker, const Screenin
   if (std::none_of(all.begin(), all.end(), [](const auto& one) { return one.second.tokens > 0; })) {
     for (auto& [rank, one] : all) one.tokens = one.steps == 0 ? 0 : 1;
   }
-  const double limit = LargestNorm(all, rules.reject_above);
-  Screened screened{std::vector<double>(worker.count), !(own_.norm <= limit)};
+  Screened screened{std::vector<double>(worker.count)};
+  screened.rejected = RejectedRanks(all, rules);
+  screened.is_rejected = absl::c_linear_search(screened.rejected, worker.comm->rank());
+  for (const int rank : screened.rejected) all[rank].tokens = 0;
   double norms = 0, count = 0, total = 0;
   for (auto& [rank, one] : all) {
-    if (!(one.norm <= limit)) one.tokens = 0;
     if (one.tokens == 0) continue;
     norms += one.norm;
     ++count;
@@ -93,6 +120,8 @@ absl::StatusOr<Screened> PendingScreen::End(const Worker& worker, const Screenin
   for (const auto& [rank, one] : all) screened.steps[rank] = one.steps;
   screened.momentum = own_.momentum;
   for (const auto& [rank, one] : all) screened.momentum = std::min(screened.momentum, one.momentum);
+  for (const auto& [rank, one] : all) screened.reports[rank] = one.report;
+  if (worker.outcome != nullptr) CountRejections(screened, all, worker.outcome);
   return screened;
 }
 

@@ -2,7 +2,8 @@
 //
 // Each worker tells the others its tokens t_i and the norm r_i of its pseudo-gradient. It is
 // rejected if r_i is not finite, or exceeds `reject_above` times the lower median of the finite
-// norms. The others get weights in proportion to t_i, times the factor of norm_weight.h.
+// norms, or is a spike (optim/outliers.h). The others get weights in proportion to t_i, times the
+// factor of norm_weight.h.
 #ifndef OPTIM_ALGORITHMS_DILOCO_SCREENING_H_
 #define OPTIM_ALGORITHMS_DILOCO_SCREENING_H_
 
@@ -14,6 +15,8 @@
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "comm/communicator.h"
+#include "optim/outliers.h"
+#include "optim/stream_control.h"
 #include "optim/worker.h"
 
 namespace starling {
@@ -21,15 +24,20 @@ namespace starling {
 struct Contribution {
   double tokens = 0;
   double norm = 0;
-  // The last three are not sent if they are -1, which then holds for all workers.
+  // The next three are not sent if they are -1, which then holds for all workers.
   double anchor = -1;    // a checksum, or 0 if this round has none
   double steps = -1;     // in which it has trained; `tokens` are then those of one step
   double momentum = -1;  // the largest outer momentum that suits its inner optimizer
+  GradedNorm progress = {};
+  GradedNorm gradients = {};
+  TimingReport report = {};
+  bool sends_all = false;  // It includes the three fields above, and is equal in all workers.
 };
 
 struct Screening {
   double reject_above = 0;  // 0: any finite norm passes
   double norm_penalty = 0;
+  double spike_factor = 0;
 };
 
 struct Screened {
@@ -37,6 +45,8 @@ struct Screened {
   bool is_rejected = false;        // this worker
   std::vector<double> steps = {};  // by rank, as in Contribution
   double momentum = -1;            // the least of all
+  std::vector<int> rejected = {};
+  std::map<int, TimingReport> reports = {};  // by rank
 };
 
 // An exchange of contributions that is in flight, and holds up no worker until its result is

@@ -7,6 +7,8 @@
 #include "core/status.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "optim/algorithms/diloco/spike_watch.h"
+#include "optim/outliers.h"
 #include "optim/testing/algorithm_testing.h"
 
 namespace starling {
@@ -62,6 +64,51 @@ TEST(Screening, AMedianOfZeroRejectsNobody) {
 TEST(Screening, ThePenaltyLowersTheWeightOfLargeNorms) {
   EXPECT_THAT(ScreenAll({{1, 1}, {1, 3}}, {0, std::log(3.0)}).weights,
               ElementsAre(DoubleEq(1.5), DoubleEq(0.5)));
+}
+
+TEST(Screening, ASpikeExceedsBothItsOwnPastAndTheOthers) {
+  constexpr NormGrade kUnusual = NormGrade::kUnusual;
+  constexpr NormGrade kImplausible = NormGrade::kImplausible;
+  EXPECT_THAT(FindSpikes({{1}, {11, kUnusual}}, 10), ElementsAre(false, true));
+  EXPECT_THAT(FindSpikes({{0}, {11, kUnusual}}, 10), ElementsAre(false, true));
+  EXPECT_THAT(FindSpikes({{1e-9}, {1}}, 10), ElementsAre(false, false));
+  EXPECT_THAT(FindSpikes({{20, kUnusual}, {30, kUnusual}, {1e-9}}, 10),
+              ElementsAre(false, false, false));
+  EXPECT_THAT(FindSpikes({{NAN}, {11, kUnusual}}, 10), ElementsAre(true, false));
+  EXPECT_THAT(FindSpikes({{1e9, kImplausible}, {1e9, kImplausible}}, 10), ElementsAre(true, true));
+}
+
+TEST(Screening, GradientsAloneCanRejectAWorker) {
+  Contribution healthy{1, 1};
+  healthy.sends_all = true;
+  healthy.gradients = {1};
+  Contribution spoiled = healthy;
+  spoiled.gradients = {50, NormGrade::kUnusual};
+  EXPECT_THAT(ScreenAll({healthy, spoiled}, {0, 0, /*spike_factor=*/10}).rejected, ElementsAre(1));
+}
+
+TEST(SpikeWatch, ComparesWithTheWeightsUntilItHasSeenEveryFragment) {
+  SpikeWatch watch(10);
+  watch.ExpectStepLength(1);
+  watch.Accept({0.01}, {}, /*share=*/0.5);
+  EXPECT_EQ(watch.GradeProgress(50, /*norm_of_weights=*/100), NormGrade::kUsual);
+  EXPECT_EQ(watch.GradeProgress(5000, 100), NormGrade::kUnusual);
+  watch.Accept({1}, {}, 0.5);
+  EXPECT_EQ(watch.GradeProgress(9, 100), NormGrade::kUsual);
+  EXPECT_EQ(watch.GradeProgress(50, 100), NormGrade::kUnusual);
+  EXPECT_EQ(watch.GradeProgress(5000, 100), NormGrade::kImplausible);
+}
+
+TEST(SpikeWatch, FollowsTheLearningRateButNoDivergence) {
+  SpikeWatch watch(10);
+  watch.ExpectStepLength(1);
+  watch.Accept({1}, {}, 1);
+  watch.ExpectStepLength(100);
+  for (const double norm : {100, 400, 1400}) {
+    EXPECT_TRUE(watch.IsUsualProgress(norm));
+    watch.Accept({norm}, {}, 1);
+  }
+  EXPECT_FALSE(watch.IsUsualProgress(5000));
 }
 
 }  // namespace

@@ -28,14 +28,16 @@ SweepPlan::SweepPlan(const Layout& layout, const ChunkwiseCompressor& compressor
 
 void SweepPlan::SweepStretch(Stretch* stretch,
                              absl::FunctionRef<void(const SweptChunk&)> use) const {
-  alignas(64) unsigned char scratch[kLongestChunk * sizeof(double)];
+  alignas(64) unsigned char scratch[2][kLongestChunk * sizeof(double)];
   ProgressDots dots;
   const Range& range = stretch->elements;
   int64_t message_offset = stretch->message_offset;
   for (int64_t at = 0; at < range.count; at += chunk_) {
     const int64_t count = std::min(chunk_, range.count - at);
     const Range elements{range.offset + at, count};
-    use({stretch->tensor, elements, message_offset, {scratch, count, type_}, &dots});
+    const Buffer first{scratch[0], count, type_};
+    const Buffer second{scratch[1], count, type_};
+    use({stretch->tensor, elements, message_offset, first, second, &dots});
     message_offset += chunk_bytes_;
   }
   stretch->dots = dots;

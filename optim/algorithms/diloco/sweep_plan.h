@@ -32,7 +32,8 @@ struct SweptChunk {
   Range elements;
   int64_t message_offset;  // among the messages of all pieces
   Buffer scratch;          // as long as the chunk, and in the cache
-  ProgressDots* dots;      // to which the caller may add
+  Buffer second_scratch;
+  ProgressDots* dots;  // to which the caller may add
 };
 
 // The chunks of a layout whose buckets are the pieces.

@@ -41,7 +41,7 @@ def in_place_of_ddp(wrappers: list[DataParallel], **options: Any) -> Iterator[No
 
 @contextlib.contextmanager
 def averaged_for(
-    call: str, runs: Iterable[TrainingMixin], exact: bool | None = None
+    call: str, runs: Iterable[TrainingMixin], evaluates: bool = False, is_final: bool | None = None
 ) -> Iterator[None]:
     """Enters averaged() of all runs, and names the script's `call` if that fails.
 
@@ -50,7 +50,7 @@ def averaged_for(
     with contextlib.ExitStack() as stack:
         try:
             for run in runs:
-                stack.enter_context(run.averaged(exact=exact))
+                stack.enter_context(TrainingHandle(run).average_of_step(evaluates, is_final))
         except RunError as error:
             raise RunError(
                 f"{call} could not average the workers' models. Every process must call it, not "

@@ -5,8 +5,6 @@ holds what else process N needs.
 """
 
 import os
-import pathlib
-import re
 from typing import Any
 
 import torch
@@ -16,29 +14,9 @@ from starling import _warnings, _worker_files
 from starling._errors import ConfigError
 from starling._loop._handle import STATE_KEY
 
-_TRAINER_STATE = "trainer_state.json"  # The Trainer writes it last.
+TRAINER_STATE = "trainer_state.json"  # The Trainer writes it last.
 _OPTIMIZER = "optimizer.pt"
 _SCHEDULER = "scheduler.pt"
-
-
-def _step_of(folder: pathlib.Path) -> int | None:
-    match = re.fullmatch(r"checkpoint-(\d+)", folder.name)
-    return int(match[1]) if match else None
-
-
-def complete_checkpoint(path: str | os.PathLike[str]) -> str | None:
-    """Returns `path`, or the checkpoint before it if a job was killed while it saved this one."""
-    folder = pathlib.Path(path)
-    step = _step_of(folder)
-    if step is None or not folder.is_dir() or (folder / _TRAINER_STATE).exists():
-        return os.fspath(path)
-    complete = [file.parent for file in folder.parent.glob(f"checkpoint-*/{_TRAINER_STATE}")]
-    by_step = {_step_of(one): str(one) for one in complete}
-    earlier = [one for one in by_step if one is not None and one < step]
-    fallback = by_step[max(earlier)] if earlier else None
-    outcome = f"resumes from {fallback}" if fallback else "starts without a checkpoint"
-    _warnings.warn(f"the save to {folder} did not finish, so this site {outcome}")
-    return fallback
 
 
 def _without_method(state: dict[str, Any]) -> dict[str, Any]:
@@ -92,7 +70,7 @@ def load(trainer: transformers.Trainer, optimizer: torch.optim.Optimizer, folder
     content = _read(folder, rank)
     if content is None:
         return False
-    state_file = os.path.join(folder, _TRAINER_STATE)
+    state_file = os.path.join(folder, TRAINER_STATE)
     if os.path.exists(state_file):
         step = saved_step(folder)
         worker_step = content.get("global_step", step)
@@ -108,9 +86,7 @@ def load(trainer: transformers.Trainer, optimizer: torch.optim.Optimizer, folder
 
 
 def saved_step(folder: str) -> int:
-    return transformers.TrainerState.load_from_json(
-        os.path.join(folder, _TRAINER_STATE)
-    ).global_step
+    return transformers.TrainerState.load_from_json(os.path.join(folder, TRAINER_STATE)).global_step
 
 
 def load_scheduler(trainer: transformers.Trainer, folder: str) -> None:

@@ -10,6 +10,7 @@ import torch
 from starling import _loader_workers
 from starling._comm._script_collectives import warn_of_option
 from starling._frameworks._callback_edits import CallbackEdits
+from starling._frameworks._lightning_checkpoint_choice import skip_unreadable_checkpoint
 from starling._frameworks._lightning_moving_averages import MovingAverages
 from starling._frameworks._lightning_package import pl
 from starling._frameworks._lightning_signals import DeferredSignalHandlers
@@ -39,6 +40,7 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
         self._site_loop: SiteLoop | None = None  # likewise
         self._last_outputs: dict[str, Any] = {"loss": torch.zeros(())}  # for idle steps
         self._in_validation = contextlib.ExitStack()
+        self._logged_step = 0
         self._in_fit = contextlib.ExitStack()
         self._final_edits: CallbackEdits | None = None
 
@@ -59,6 +61,7 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
             trainer = self._connected_module.trainer
             if trainer.state.fn == "fit":
                 self._site_loop = SiteLoop(trainer, self._site)
+                skip_unreadable_checkpoint(trainer)
 
     def _attach(self, trainer: "Trainer", model: DataParallel) -> None:
         TrainingHandle(model).refuse_timed_intervals()
@@ -95,7 +98,9 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
         else:
             self._in_fit.callback(delattr, trainer, "save_checkpoint")
         trainer.save_checkpoint = save_checkpoint
-        first = pl.callbacks.LambdaCallback(on_train_end=self._before_final_hooks)
+        first = pl.callbacks.LambdaCallback(
+            on_train_batch_end=self._log_metrics, on_train_end=self._before_final_hooks
+        )
         trainer.callbacks.insert(0, first)
         self._in_fit.callback(trainer.callbacks.remove, first)
 
@@ -110,12 +115,24 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
         if self.starling is None:  # Only fit() wraps the model.
             return contextlib.nullcontext()
         trainer = self._connected_module.trainer
-        is_in_mid_run = (
-            TrainingHandle(self.starling).is_auto
-            and not trainer.should_stop
-            and 0 < trainer.global_step < trainer.estimated_stepping_batches
+        handle = TrainingHandle(self.starling)
+        # A stream without max_steps has -1 steps.
+        is_final = trainer.should_stop or (
+            handle.is_auto
+            and trainer.global_step > 0
+            and 0 <= trainer.estimated_stepping_batches <= trainer.global_step
         )
-        return self.starling.averaged(exact=not is_in_mid_run)
+        return handle.average_of_step(evaluates, is_final)
+
+    def _log_metrics(self, trainer: "Trainer", *_: object) -> None:
+        step = trainer.global_step
+        period = vars(trainer)["log_every_n_steps"]
+        if self.starling is None or step == self._logged_step or not period or step % period:
+            return
+        self._logged_step = step
+        if values := TrainingHandle(self.starling).log_values():
+            for logger in trainer.loggers:
+                logger.log_metrics(values, step - 1)  # Lightning numbers its own rows from 0.
 
     def training_step(self, *arguments: Any, **options: Any) -> Any:
         elastic_loop = self._site_loop and self._site_loop.elastic_loop

@@ -206,13 +206,18 @@ def _add_in_place_as_on_cpu(
 
     A fused multiplication by 1 or -1 rounds as a separate one does.
     """
-    if len(sources) > 2 or out.element_size() < 4 or any(one.dtype != out.dtype for one in sources):
+    if len(sources) == 1 and sources[0].dtype == torch.float32 and out.dtype == torch.bfloat16:
+        torch.mul(sources[0], weights[0], out=out)
+        return True
+    if len(sources) > 2 or out.element_size() < 4:
         return False
     terms = sorted(
         zip(weights, sources, strict=True),
         key=lambda term: (term[1].data_ptr() != out.data_ptr(), abs(term[0]) == 1),
     )
     (weight, first), *others = terms
+    if first.dtype != out.dtype:
+        return False
     if any(abs(other) != 1 or values.data_ptr() == out.data_ptr() for other, values in others):
         return False
     if weight != 1 or not others:

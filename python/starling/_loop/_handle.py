@@ -4,6 +4,7 @@ Beside the public classes, they may import nothing else of this package (tests/l
 """
 
 import contextlib
+import math
 import weakref
 from collections.abc import Iterable, Iterator
 
@@ -22,7 +23,7 @@ from starling._loop.engine._stepper import Phase
 from starling._loop.model._bytes import digest_of
 from starling._loop.model._optimizer_patch import as_plain as as_plain_optimizer
 from starling._loop.model._optimizer_patch import unwrapped as unwrapped_optimizer
-from starling._loop.model._parameters import checksum, local
+from starling._loop.model._parameters import checksum
 from starling._loop.plan._facts import Facts
 from starling._loop.plan._script_timeout import declare as declare_timeout
 from starling._loop.plan._site_properties import of_setting as property_of_setting
@@ -154,20 +155,33 @@ class TrainingHandle:
     def do_all_sites_stop(self) -> bool:
         return self._trainings.first.session.membership.do_all_stop
 
-    def local_tensors(self) -> list[torch.Tensor]:
-        """Returns this process's part of what an average covers, to read or to overwrite."""
-        parameters = self._trainings.first.session.parameters
-        parameters.reshard()
-        buffers = [buffer for buffer in parameters.buffers().values() if 0 not in buffer.stride()]
-        return [*map(local, parameters.params), *buffers]
+    @contextlib.contextmanager
+    def average_of_step(
+        self, evaluates: bool, is_final: bool | None = None, asks_once: bool = False
+    ) -> Iterator[None]:
+        """Inside, the model is the one to evaluate or save. Its weights travel once per step.
 
-    def copy_local_tensors(self) -> list[torch.Tensor]:
-        """Returns `local_tensors` in host memory, where a node holds equal weights once."""
-        parameters = self._trainings.first.session.parameters
-        parameters.read()
-        weights = parameters.views_of(parameters.copy_to_host(narrow=True))
-        buffers = self.local_tensors()[len(weights) :]
-        return [*weights, *(buffer.to("cpu", copy=True) for buffer in buffers)]
+        Args:
+            evaluates: Whether something may decide on the result, which must then be a new model.
+            is_final: Whether the run ends with this step. None leaves that to steps().
+            asks_once: Lets a site make the further calls of a step without the other sites.
+        """
+        with contextlib.ExitStack() as stack:
+            for training in self._trainings.running():
+                stack.enter_context(training.average_of_step(evaluates, is_final, asks_once))
+            yield
+
+    def load_average_of_step(self) -> None:
+        """Puts that model in the place of the own one for good, if it is at hand."""
+        if kept := self._trainings.first.averager.kept:
+            kept.load()
+
+    def log_values(self) -> dict[str, float]:
+        """Returns metrics() for a framework's logs, which under all-reduce stay those of DDP."""
+        if self.has_ended or (self.facts.workers_are_equal and not self.facts.is_elastic):
+            return {}
+        values = self._trainings.metrics().items()
+        return {f"starling/{name}": value for name, value in values if math.isfinite(value)}
 
     def reshard(self) -> None:
         """Drops the whole parameters that FSDP2 keeps after an evaluation."""
@@ -180,10 +194,6 @@ class TrainingHandle:
 
     def checksums(self) -> list[float]:
         return [*map(checksum, self._trainings.base.session.parameters.params)]
-
-    def own_model_saved(self) -> contextlib.AbstractContextManager[None]:
-        """Inside, the caller may load an average. The optimizer's state keeps the own model."""
-        return self._trainings.first.own_model_saved()
 
     def start_at(self, steps: int) -> None:
         """Starts the method from a checkpoint that holds nothing of it."""
@@ -213,6 +223,10 @@ class TrainingHandle:
     def stops_alone(self) -> bool:
         """Whether this site is about to leave a run that continues."""
         return self._trainings.first.session.membership.stops_alone
+
+    @property
+    def was_signalled(self) -> bool:
+        return self._site_membership.preemption.was_signalled
 
     def set_offer(self, offer: int) -> None:
         """Names the collectives that this site makes after an average, if all offer the same."""
@@ -249,6 +263,7 @@ class TrainingHandle:
     def leave(self, wait: bool) -> None:
         """Lets the other sites continue. Unlike after close(), the state can still be saved."""
         _departed.add(self._trainings)
+        self._trainings.first.averager.forget_kept()
         session = self._trainings.first.session
         if session.has_ended:
             return

@@ -20,7 +20,6 @@ _ROWS_PER_TENSOR = 4096
 _INTERVAL = 2
 _TIMED_INTERVALS = 3
 _FRAGMENTS = 16  # as in the recipe
-_STATE_VECTORS = 4
 # A chunk of 2,048 entries has two means beside its bits, and a row has a byte for its size.
 _MESSAGE_BYTES_PER_PARAMETER = (2048 / 8 + 8 + 1) / 2048
 
@@ -69,7 +68,8 @@ def _time_synchronization(parameters: int, device: torch.device, offload: bool) 
     finally:
         optimizer.close()
     local, mixing = (min(seconds[_INTERVAL + phase :: _INTERVAL]) for phase in range(_INTERVAL))
-    gpu_bytes = 0 if offload else _state_placement.gpu_bytes(_STATE_VECTORS * [parameters], 4)
+    size = _state_placement.StateSize(parameters, item_size=4, is_narrow=True, has_lanes=False)
+    gpu_bytes = 0 if offload else size.gpu_bytes()
     return _Measurement(max(0, mixing - local), gpu_bytes)
 
 

@@ -21,7 +21,7 @@ from starling._comm._script_collectives import ScriptCollectiveCheck
 from starling._errors import ConfigError, Error
 from starling._loop import _abandoned
 from starling._loop.checkpoints import _resume, _saved_state
-from starling._loop.engine._averaging import Averager
+from starling._loop.engine._averaging import Averager, AverageRequest
 from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
@@ -89,7 +89,7 @@ class Training:
         mode_class = _overlap.mode_of(session)
         self.mode = mode_class(self.stepper, self._reconciler, self._Guards(session))
         self._on_close: list[Callable[[], None]] = []
-        self._averager = Averager(self.stepper, self._reconciler)
+        self.averager = Averager(self.stepper, self._reconciler)
         self._unsynced_check = _checks.UnsyncedParameterCheck(session.model, synchronized)
         self._belongs_to_module = session.options.is_module and session.optimizer is not None
         mesh = session.mesh
@@ -244,6 +244,7 @@ class Training:
         if closure is not None:
             with torch.enable_grad():
                 loss = closure()
+        self.averager.forget_kept()
         with torch.no_grad():
             self.mode.step(scale, found_inf)
         self._check_unsynced_parameters()
@@ -257,9 +258,16 @@ class Training:
             self._unsynced_check.tick()
 
     def steps(self, total: int, share: Iterable[object], idling: _steps.Idling) -> Iterator[int]:
-        return _steps.steps(
+        steps = _steps.steps(
             self.stepper, self._reconciler, self.mode, self._torch_state, total, share, idling
         )
+        return self._with_finite_end(steps) if self.session.plan.asked.is_auto else steps
+
+    def _with_finite_end(self, steps: Iterator[int]) -> Iterator[int]:
+        yield from steps
+        if self.stepper.phase is Phase.IDLE and not self.stepper.is_average:
+            self.stepper.rejections.before_result()
+            self.averager.screen.repair_own_model()
 
     def add_tokens(self, tokens: float) -> None:
         # A framework's callbacks also run in idle steps, which train on nothing.
@@ -276,23 +284,46 @@ class Training:
             self._drift_check.after_stop()
 
     def average(self, exact: bool = False) -> None:
-        self._averager.average(accepts_few_bits=not exact)
+        self.averager.average(accepts_few_bits=not exact)
         if self._drift_check:
             self._drift_check.after_average()
 
-    @contextlib.contextmanager
-    def averaged(self, exact: bool | None) -> Iterator[None]:
-        accepts_few_bits = exact is None
+    def _is_in_mid_loop(self) -> bool:
+        iteration = self.stepper.current_iteration
+        return iteration is not None and not iteration.is_last
+
+    def averaged(self, exact: bool | None) -> contextlib.AbstractContextManager[None]:
+        asked = self.session.plan.asked
+        request = AverageRequest(accepts_outer_model=not exact)
         if exact is None:
-            iteration = self.stepper.current_iteration
-            exact = not self.session.plan.asked.is_auto or iteration is None or iteration.is_last
-        with self._averager.averaged(exact, accepts_few_bits):
+            request = AverageRequest(
+                accepts_outer_model=asked.is_auto and self._is_in_mid_loop(),
+                accepts_few_bits=True,
+                evaluates=True,
+                keeps=asked.compresses_average,
+            )
+        return self._noting_average(self.averager.averaged(request))
+
+    def average_of_step(
+        self, evaluates: bool, is_final: bool | None, asks_once: bool
+    ) -> contextlib.AbstractContextManager[None]:
+        """As that of TrainingHandle."""
+        is_in_mid_run = self._is_in_mid_loop() if is_final is None else not is_final
+        request = AverageRequest(
+            accepts_outer_model=self.session.plan.asked.is_auto and is_in_mid_run,
+            accepts_few_bits=True,
+            evaluates=evaluates,
+            keeps=True,
+        )
+        averaged = self.averager.averaged_once if asks_once else self.averager.averaged
+        return self._noting_average(averaged(request))
+
+    @contextlib.contextmanager
+    def _noting_average(self, averaged: contextlib.AbstractContextManager[None]) -> Iterator[None]:
+        with averaged:
             if self._drift_check:
                 self._drift_check.after_average()
             yield
-
-    def own_model_saved(self) -> contextlib.AbstractContextManager[None]:
-        return self._averager.own_model_saved()
 
     def start_at(self, steps: int) -> None:
         """Continues from the model's weights, after `steps` that were made without the method."""
@@ -306,11 +337,14 @@ class Training:
 
     def state_dict(self, at_top: bool = False) -> dict[str, Any]:
         self.stepper.check_common_step()
+        self.stepper.rejections.before_save(self.stepper.steps)
+        if self.stepper.tuner:
+            self.stepper.tuner.note_checkpoint()
         torch_state = dict(self._torch_state.state_dict())
         if self._drift_check:
             self._drift_check.after_save()
         return _saved_state.state_dict(
-            self.stepper, self._reconciler, torch_state, self._averager.backup, at_top
+            self.stepper, self._reconciler, torch_state, self.averager.backup, at_top
         )
 
     def load_state_dict(self, state_dict: dict[str, Any], needs_record: bool = False) -> None:
@@ -361,6 +395,7 @@ class Training:
             return None
         self.is_open = False
         _open.pop(self, None)
+        self.averager.forget_kept()
         session = self.session
         drift_check = self._drift_check if is_end else None
         for callback in self._on_close:

@@ -88,7 +88,8 @@ class TrainingMixin:
             exact: With False, DiLoCo and local SGD give the model of their last outer step, for
                 which no weights are sent. Eager DiLoCo and NoLoCo have no such common model. The
                 default is True, except with `method="auto"`. There it is False inside `steps`
-                before its last iteration, and elsewhere gives the result of `average`.
+                before its last iteration, unless an earlier step's call has given the same outer
+                model. Otherwise the default gives the result of `average`.
         """
         with contextlib.ExitStack() as stack:
             for training in self._trainings.running():
@@ -181,16 +182,9 @@ class TrainingMixin:
         `waiting_seconds` so far, and `training_share`, which is the share of the time since its
         first step in which this site has not waited. For each worker N of the last average,
         `weight/N` is its weight, and `norm/N` the norm of its pseudo-gradient, if the outer step
-        has exchanged those.
+        has exchanged those. `rejections/N` counts the outer steps that have rejected it, if any.
         """
-        first = self._trainings.first
-        weights = self.contributions
-        values = first.session.membership.metrics()
-        values["bytes_sent"] = self.bytes_sent
-        norms = [] if first.is_waiting else first.session.engine.norms()
-        known = {worker: norm for worker, norm in enumerate(norms) if norm != -1}
-        values |= {f"weight/{worker}": weights.get(worker, 0.0) for worker in known | weights}
-        return values | {f"norm/{worker}": norm for worker, norm in known.items()}
+        return self._trainings.metrics()
 
     def close(self) -> None:
         """Waits for exchanges in flight, releases the model, and frees the process groups.

@@ -129,6 +129,20 @@ class Trainings:
     def bytes_sent(self) -> int:
         return sum(training.session.bytes_sent for training in self._running)
 
+    def metrics(self) -> dict[str, float]:
+        session = self.first.session
+        values = session.membership.metrics()
+        values["bytes_sent"] = self.bytes_sent
+        if self.first.is_waiting:
+            return values
+        engine = session.engine
+        weights = {worker: share for worker, share in enumerate(engine.shares()) if share}
+        norms = {worker: norm for worker, norm in enumerate(engine.norms()) if norm != -1}
+        values |= {f"weight/{worker}": weights.get(worker, 0.0) for worker in norms | weights}
+        values |= {f"norm/{worker}": norm for worker, norm in norms.items()}
+        rejections = enumerate(engine.rejections_by_worker())
+        return values | {f"rejections/{worker}": count for worker, count in rejections if count}
+
     def join(self, throws: bool, of_active: bool) -> contextlib.AbstractContextManager[None]:
         def modes() -> list[StepMode]:
             return [training.mode for training in self._running]

@@ -8,8 +8,6 @@ import contextlib
 from collections.abc import Callable, Generator, Iterable, Iterator
 from typing import cast
 
-import torch
-
 from starling._comm._terms import Term
 from starling._errors import ConfigError
 from starling._loop._handle import TrainingHandle, close_departed_sites
@@ -45,7 +43,6 @@ class ElasticLoop:
         self._total = total
         self._selection = selection
         self._current_step: int | None = None  # the latest step, while this site is in the run
-        self._average: list[torch.Tensor] = []  # on the host, until the next step
         self._average_step = -1
         self._is_inside_averaged = False
         self._handle = TrainingHandle(site.model)
@@ -77,7 +74,7 @@ class ElasticLoop:
         if self._current_step != self._site.step:
             if self._selection.vote(stops_early=False):
                 return None
-            self._average = []
+            self._average_step = -1
             step = next(self._steps, None)
             self._current_step = self._site.step
             return step
@@ -94,11 +91,6 @@ class ElasticLoop:
         is_stopped = self._handle.do_all_sites_stop or self._selection.stops_early
         return is_stopped or self._site.step >= self._total
 
-    def _load_tensors(self, values: list[torch.Tensor]) -> None:
-        for tensor, value in zip(self._handle.local_tensors(), values, strict=True):
-            if tensor.shape == value.shape:  # A buffer may be a cache that has grown.
-                tensor.copy_(value)
-
     @contextlib.contextmanager
     def averaged(self, evaluates: bool = False, only_for_stop: bool = False) -> Iterator[None]:
         """Loads the sites' average into the model, if it is cached or all sites compute it now.
@@ -108,32 +100,26 @@ class ElasticLoop:
         if self._current_step is None or self._is_inside_averaged:
             yield
             return
-        if self._average_step != self._site.step:
-            self._average = []
+        average = self._handle.average_of_step(evaluates, asks_once=True)
         with contextlib.ExitStack() as stack:
-            if self._average:
-                stack.enter_context(self._handle.own_model_saved())
-                self._load_tensors(self._average)
+            if self._average_step == self._site.step:
+                stack.enter_context(average)
             elif (evaluates and not only_for_stop) or self._is_run_ending():
                 self._selection.vote(stops_early=False)
-                stack.enter_context(self._model.averaged())
+                stack.enter_context(average)
                 self._selection.after_average()
-                self._average = self._handle.copy_local_tensors()
                 self._average_step = self._site.step
             elif evaluates:
                 warn_of_own_model(self._model)
-            has_backup = self._handle.is_inside_averaged
             self._is_inside_averaged = True
             try:
                 yield
             finally:
                 self._is_inside_averaged = False
-            if has_backup and not self._handle.is_inside_averaged:  # A callback called average().
-                self._average = self._handle.copy_local_tensors()
 
     def load_average(self) -> None:
-        if self._average:
-            self._load_tensors(self._average)
+        if self._average_step == self._site.step:
+            self._handle.load_average_of_step()
 
     def finish(self, share_best: Callable[[], None]) -> None:
         """Ends with the average, unless this site stops alone.
@@ -165,7 +151,6 @@ class ElasticLoop:
         steps = self._steps
         self._steps = None
         self._current_step = None
-        self._average = []
         if steps is None:
             return
         steps.close()

@@ -27,6 +27,10 @@ class Job:
     run_steps: int = 0
 
     def choose(self) -> _engine.IntervalChoice:
+        return self.predict(None)
+
+    def predict(self, fixed: tuple[int, int, list[int]] | None) -> _engine.IntervalChoice:
+        """Takes an interval, a delay and each worker's trained steps, or None for the best."""
         longest = LONGEST_INTERVAL
         if self.run_steps:
             longest = min(longest, max(1, self.run_steps // _FEWEST_MIXINGS))
@@ -43,6 +47,7 @@ class Job:
             shortest=self.interval or 1,
             longest=self.interval or longest,
             run_steps=self.run_steps,
+            fixed=fixed,
         )
 
     def limit(self) -> str | None:

@@ -19,6 +19,17 @@ class Choice:
     # as many turns as that allows (optim/timetable.h).
     delay: int
     trained_steps: tuple[int, ...] = ()  # by worker, of each IDLE_PERIOD; the others train in all
+    # Nobody mixes while a slow site catches up after an evaluation, so nobody waits for it.
+    is_catch_up: bool = False
+
+    def turns(self, fragments: int) -> int:
+        return min(fragments, self.every_steps // self.delay)
+
+    def as_dict(self) -> dict[str, object]:
+        fields = {**vars(self), "trained_steps": list(self.trained_steps)}
+        if not self.is_catch_up:
+            del fields["is_catch_up"]
+        return fields
 
     def trained_per_period(self, worker: int) -> int:
         return self.trained_steps[worker] if worker < len(self.trained_steps) else IDLE_PERIOD
@@ -45,6 +56,7 @@ def read_choices(entries: Any) -> list[Choice]:
                 entry["every_steps"],
                 entry["delay"],
                 tuple(entry["trained_steps"]),
+                entry.get("is_catch_up", False),
             )
             for entry in entries
         ]
@@ -55,6 +67,7 @@ def read_choices(entries: Any) -> list[Choice]:
         numbers = choice.at_step, choice.every_steps, choice.delay, *choice.trained_steps
         is_valid = (
             all(type(number) is int and number < 1 << 50 for number in numbers)
+            and type(choice.is_catch_up) is bool
             and choice.at_step > earlier
             and 0 < choice.delay <= choice.every_steps
             and all(2 <= count <= IDLE_PERIOD for count in choice.trained_steps)
@@ -62,9 +75,59 @@ def read_choices(entries: Any) -> list[Choice]:
         if not is_valid:
             raise ConfigError(f'the choices of method="auto" are damaged: {choice}')
         earlier = choice.at_step
-    if not choices or choices[0].at_step != 0:
+    if not choices or choices[0].at_step != 0 or choices[0].is_catch_up:
         raise ConfigError('the choices of method="auto" are damaged: none is at step 0')
     return choices
+
+
+_REVIEWS_TO_SLOW_DOWN = 2
+_REVIEWS_TO_BEGIN_IDLING = 4  # A machine is often busy for a moment.
+_OUTAGE_FACTOR = 4  # A review that wants so much longer an interval may have seen an outage.
+_BACKOFF = 4
+_MOST_REVIEWS = 192
+
+
+@dataclasses.dataclass
+class Hysteresis:
+    """Counts the reviews in a row that favour a change, so that noise causes none.
+
+    To slow down is to mix or train less often. That is urgent, because workers are waiting. To
+    speed up needs more reviews, and more still each time that it had to be taken back.
+    """
+
+    reviews: int = 0
+    slows_down: bool = False
+    has_sped_up: bool = False  # in the last change
+    reviews_to_speed_up: int = 3
+    interval: int = 0  # that the last of the reviews has favoured
+
+    @classmethod
+    def from_dict(cls, fields: dict[str, Any]) -> "Hysteresis":
+        return cls(
+            int(fields["reviews"]),
+            bool(fields["slows_down"]),
+            bool(fields["has_sped_up"]),
+            int(fields["reviews_to_speed_up"]),
+            int(fields["interval"]),
+        )
+
+    def reset(self) -> None:
+        self.reviews = 0
+
+    def confirms(self, slows_down: bool, interval: int, begins_idling: bool = False) -> bool:
+        """Counts a review that favours a change, and returns whether to make it."""
+        agrees = slows_down == self.slows_down and interval <= _OUTAGE_FACTOR * self.interval
+        self.reviews = self.reviews + 1 if agrees else 1
+        self.interval = interval
+        self.slows_down = slows_down
+        needed = _REVIEWS_TO_SLOW_DOWN if slows_down else self.reviews_to_speed_up
+        if self.reviews < (_REVIEWS_TO_BEGIN_IDLING if begins_idling else needed):
+            return False
+        if slows_down and self.has_sped_up:
+            self.reviews_to_speed_up = min(_BACKOFF * self.reviews_to_speed_up, _MOST_REVIEWS)
+        self.has_sped_up = not slows_down
+        self.reset()
+        return True
 
 
 @dataclasses.dataclass
@@ -79,6 +142,18 @@ class AutoSchedule:
     measured_delay: int = 0
     message_steps: float = 0  # the time to send one message to one peer
     interval_begin: int = 0  # the step after the last mixing
+    latency_ms: float = 0  # These two are from the last probes.
+    first_transfer_ms: float = 0
+    transfer_ms: float = 0  # of an interval, as the present choice assumes
+    hysteresis: Hysteresis = dataclasses.field(default_factory=Hysteresis)
+    catch_up_steps: int = 0  # by which a slow site's evaluation outlasts the others'
+    catch_up_end: int = 0
+    has_evaluated: bool = False  # in the last iteration
+
+    @property
+    def regular(self) -> Choice:
+        """The latest choice that is no catch-up."""
+        return next(choice for choice in reversed(self.choices) if not choice.is_catch_up)
 
     def at(self, step: int) -> Choice:
         index = bisect.bisect_right(self.choices, step, key=lambda choice: choice.at_step)
@@ -104,10 +179,17 @@ class AutoSchedule:
     def set_members(self, step: int, members: list[int], learners: int) -> None:
         if members != self.members:
             self.measures_from = step if len(members) > 1 else None
+            self.hysteresis.reset()
         self.members = members
         self.learners = learners
 
-    def end_measurement(self, interval: int, delay: int, message_steps: float) -> None:
+    def end_measurement(
+        self, interval: int, delay: int, message_steps: float, latency_ms: float, transfer_ms: float
+    ) -> None:
+        if self.measures_from is not None:
+            self.latency_ms = latency_ms
+            self.first_transfer_ms = transfer_ms
+        self.transfer_ms = transfer_ms
         self.measures_from = None
         self.measured_interval = interval
         self.measured_delay = delay
@@ -116,11 +198,32 @@ class AutoSchedule:
     def after_mixing(self, step: int) -> None:
         self.interval_begin = step + 1
 
+    def set_catch_up_steps(self, steps: int) -> None:
+        self.catch_up_steps = steps
+
+    def after_evaluation(self) -> None:
+        self.has_evaluated = self.catch_up_steps > 0
+
+    def follow_evaluations(self, step: int) -> None:
+        """Begins or ends a catch-up, before the iteration of `step`."""
+        regular = self.regular
+        last = self.choices[-1]
+        is_due = self.has_evaluated and regular.trained_steps and self.measures_from is None
+        self.has_evaluated = False
+        if last.is_catch_up and step >= self.catch_up_end:
+            self.add(dataclasses.replace(regular, at_step=step))
+        # Most steps must remain for mixing, however often the script evaluates.
+        elif is_due and step > last.at_step and step >= self.catch_up_end + 2 * self.catch_up_steps:
+            fewest = tuple(count if count == IDLE_PERIOD else 2 for count in regular.trained_steps)
+            self.add(Choice(step, regular.every_steps, regular.delay, fewest, is_catch_up=True))
+            self.catch_up_end = step + self.catch_up_steps
+
     def history(self) -> list[dict[str, object]]:
-        return [{**vars(one), "trained_steps": list(one.trained_steps)} for one in self.choices]
+        return [choice.as_dict() for choice in self.choices]
 
     def to_text(self) -> str:
-        return json.dumps({**vars(self), "choices": self.history()})
+        nested = {"choices": self.history(), "hysteresis": vars(self.hysteresis)}
+        return json.dumps(vars(self) | nested)
 
     @classmethod
     def from_text(cls, text: str) -> "AutoSchedule":
@@ -137,6 +240,14 @@ class AutoSchedule:
                 int(fields["measured_delay"]),
                 float(fields["message_steps"]),
                 int(fields["interval_begin"]),
+                # Version 0.5.0 has saved none of the rest.
+                float(fields.get("latency_ms", 0)),
+                float(fields.get("first_transfer_ms", 0)),
+                float(fields.get("transfer_ms", 0)),
+                Hysteresis.from_dict(fields.get("hysteresis", vars(Hysteresis()))),
+                int(fields.get("catch_up_steps", 0)),
+                int(fields.get("catch_up_end", 0)),
+                bool(fields.get("has_evaluated")),
             )
         except (KeyError, TypeError, ValueError, OverflowError) as error:
             raise ConfigError(f'the state of method="auto" is damaged: {error}') from error

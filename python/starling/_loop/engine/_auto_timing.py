@@ -10,6 +10,8 @@ from typing import NamedTuple
 import torch
 
 from starling._gpu import _device
+from starling._loop.engine._auto_schedule import AutoSchedule
+from starling._loop.engine._auto_window import TimingWindow
 from starling._loop.engine._session import Session
 
 
@@ -56,9 +58,14 @@ _link = _Link()
 
 
 class StepTimer:
-    """Times one process's steps and exchanges. It changes no result."""
+    """Times one process's steps and exchanges. It changes no result.
 
-    def __init__(self, session: Session) -> None:
+    It probes while the schedule is in a measurement, and otherwise reads its window.
+    """
+
+    def __init__(self, session: Session, schedule: AutoSchedule, window: TimingWindow) -> None:
+        self._window = window
+        self._schedule = schedule
         self._session = session
         self._last_end: float | None = None  # without the time of probes
         self._passes_ms: list[float] = []
@@ -128,7 +135,7 @@ class StepTimer:
     def gather(self, may_idle: bool, total_steps: float) -> dict[int, WorkerTimes]:
         """Returns the times of each member that has not been lost. All members call it."""
         session = self._session
-        own = self._of_worker(self._of_process(may_idle, total_steps))
+        own = self.of_worker(may_idle, total_steps)
         table = torch.zeros(session.facts.workers, 1 + len(own), dtype=torch.float64, device="cpu")
         table[session.plan.worker] = table.new_tensor([1, *own])
         session.comm.sum(table.view(-1))
@@ -163,6 +170,14 @@ class StepTimer:
                 yield timer._costs(min(1, (steps + 1) / max(own_steps, 1)))
 
     def _of_process(self, may_idle: bool, total_steps: float) -> WorkerTimes:
+        if self._schedule.measures_from is None:
+            means = self._window.times(self._schedule)
+            return WorkerTimes(
+                **means._asdict(),
+                shortest_step_ms=means.step_ms,
+                may_idle=float(may_idle),
+                total_steps=total_steps,
+            )
         best = self._best_probe()
         update_ms = self._update_ms()
         step_ms = statistics.median_low(self._passes_ms) + update_ms if self._passes_ms else 0
@@ -179,8 +194,9 @@ class StepTimer:
             total_steps=total_steps,
         )
 
-    def _of_worker(self, times: WorkerTimes) -> WorkerTimes:
+    def of_worker(self, may_idle: bool, total_steps: float) -> WorkerTimes:
         """Gives all processes of a worker the same numbers: their bytes, and their mean times."""
+        times = self._of_process(may_idle, total_steps)
         sum_over_shards = self._session.plan.sum_over_shards
         if sum_over_shards is None:
             return times

@@ -1,19 +1,32 @@
 """Replaces a worker's model by the average of all workers' models, temporarily or permanently."""
 
 import contextlib
+import functools
 from collections.abc import Iterator
 from typing import NamedTuple
 
 import torch
 
-from starling import _engine
+from starling import _engine, _warnings
 from starling._errors import RunError
 from starling._gpu._pieces import on_host, pieces
+from starling._loop.engine._average_screening import AverageScreen
+from starling._loop.engine._kept_average import KeptAverage, checksums_of, restore_buffers
 from starling._loop.engine._state_reconciler import StateReconciler
-from starling._loop.engine._stepper import AverageTerms, Phase, Stepper
+from starling._loop.engine._stepper import AverageFlag, AverageTerms, Phase, Stepper
 from starling._loop.plan import _engine_state
 
 _FEWEST_COMPRESSED = 1 << 13  # A model with fewer parameters is sent exactly on any link.
+_STALE_UNTIL_WARNING = 3
+
+
+class AverageRequest(NamedTuple):
+    """Which model a caller of averaged() wants."""
+
+    accepts_outer_model: bool = False
+    accepts_few_bits: bool = False
+    evaluates: bool = False  # It must then not get the outer model of an earlier evaluation.
+    keeps: bool = False  # Later calls after the same step get the result without an exchange.
 
 
 class LocalModelBackup(NamedTuple):
@@ -51,7 +64,9 @@ def _may_compress(stepper: Stepper, reconciler: StateReconciler) -> bool:
     return size >= _FEWEST_COMPRESSED and not any(reconciler.changed())
 
 
-def _barrier(stepper: Stepper, reconciler: StateReconciler, accepts_few_bits: bool) -> AverageTerms:
+def _barrier(
+    stepper: Stepper, reconciler: StateReconciler, accepts_few_bits: bool, flags: AverageFlag
+) -> AverageTerms:
     session = stepper.session
     facts = session.facts
     if absent := _absent_members(stepper):
@@ -61,12 +76,16 @@ def _barrier(stepper: Stepper, reconciler: StateReconciler, accepts_few_bits: bo
             f"Average where (step + 1) % {period} == 0, or pass idle_steps=False to steps()"
         )
     may_be_equal = facts.has_outer_step and not facts.stays_in_flight
-    are_equal, may_compress = stepper.barrier_for_average(
+    terms = stepper.barrier_for_average(
         may_be_equal and _holds_outer_model(stepper, reconciler),
         accepts_few_bits and _may_compress(stepper, reconciler),
+        flags,
     )
+    are_equal = terms.are_equal
+    may_compress = terms.may_compress
+    have_kept = terms.have_kept_average
     sum_over_shards = session.plan.sum_over_shards
-    has_choice = may_be_equal or session.plan.asked.compresses_average
+    has_choice = may_be_equal or session.plan.asked.compresses_average or not facts.is_elastic
     if has_choice and sum_over_shards is not None:  # A worker's processes must decide alike.
         with session.abort_on_error():
             session.comm.intra_worker_barrier()
@@ -74,7 +93,12 @@ def _barrier(stepper: Stepper, reconciler: StateReconciler, accepts_few_bits: bo
                 are_equal = sum_over_shards.total(not are_equal) == 0
             else:
                 may_compress = sum_over_shards.total(not may_compress) == 0
-    return AverageTerms(are_equal or facts.workers_are_equal, may_compress and not may_be_equal)
+            have_kept = sum_over_shards.total(not have_kept) == 0
+    return terms._replace(
+        are_equal=are_equal or facts.workers_are_equal,
+        may_compress=may_compress and not may_be_equal,
+        have_kept_average=have_kept,
+    )
 
 
 def _has_model_of_run(stepper: Stepper) -> bool:
@@ -90,18 +114,6 @@ def _has_model_of_run(stepper: Stepper) -> bool:
         start.equal(weights.to(start.device))
         for start, weights in zip(pieces(anchor), pieces(x), strict=True)
     )
-
-
-def _replace_by_average(stepper: Stepper, with_weights: bool, compresses: bool) -> None:
-    session = stepper.session
-    with session.abort_on_error():
-        if with_weights and compresses:
-            session.average_differences(len(session.membership.members))
-        elif with_weights:
-            session.average_weights()
-        session.buffers.average(session.comm)
-        session.synchronize()
-    session.membership.check_counted(stepper.steps, lambda: _has_model_of_run(stepper))
 
 
 def _is_g_free(stepper: Stepper) -> bool:
@@ -122,6 +134,88 @@ class Averager:
         self._reconciler = reconciler
         self.backup: LocalModelBackup | None = None  # inside averaged()
         self._holds_exact_average = False
+        self.screen = AverageScreen(stepper)
+        self._kept: KeptAverage | None = None
+        self._evaluated_at = 0
+        self._was_stale_at = -1
+        self._stale_evaluations = 0
+
+    @property
+    def kept(self) -> KeptAverage | None:
+        return self._kept if self._kept and self._kept.steps == self._stepper.steps else None
+
+    def forget_kept(self) -> None:
+        self._kept = None
+
+    def _keep_model(self, source: list[float] | None = None, is_compressed: bool = False) -> None:
+        self.forget_kept()  # first, so that its memory is free
+        stepper = self._stepper
+        self._kept = KeptAverage(stepper.session.parameters, stepper.steps, source, is_compressed)
+
+    def _may_reuse_kept(self, accepts_few_bits: bool) -> bool:
+        session = self._stepper.session
+        if self.kept is None:
+            return False
+        serves = self.kept.serves(session.parameters, accepts_few_bits)
+        if session.facts.is_elastic:  # A site's lanes must all send the same flags.
+            return session.plan.asked.compresses_average and session.sum_in_worker(not serves) == 0
+        return serves
+
+    def _is_outer_model_stale(self, request: AverageRequest) -> bool:
+        """Returns whether any fragment is as in the last evaluation, or even older than its model.
+
+        A checkpoint holds the model that was evaluated in its step.
+        """
+        stepper = self._stepper
+        last = max(self._evaluated_at, stepper.resumed_at)
+        is_renewed = stepper.mixed_at > last and stepper.steps - last >= stepper.interval
+        was_seen = stepper.steps > last and not is_renewed
+        if request.evaluates:
+            return was_seen or self._was_stale_at == stepper.steps
+        return request.keeps and self._was_stale_at == stepper.steps
+
+    def _agree(self, request: AverageRequest) -> AverageTerms:
+        stepper = self._stepper
+        iteration = stepper.current_iteration
+        if stepper.tuner and iteration and iteration.may_have_absent_members:
+            if not (request.accepts_outer_model or iteration.is_last or iteration.absent_members):
+                stepper.tuner.note_exact_average(iteration.step)
+        flags = AverageFlag.KNOWS_FLAGS
+        with stepper.session.abort_on_error():
+            if self.screen.is_wanted():
+                flags |= AverageFlag.WANTS_SCREENING
+            if self._may_reuse_kept(request.accepts_few_bits):
+                flags |= AverageFlag.HAS_KEPT_AVERAGE
+        if self._is_outer_model_stale(request):
+            flags |= AverageFlag.HAS_SEEN_OUTER_MODEL
+        return _barrier(stepper, self._reconciler, request.accepts_few_bits, flags)
+
+    def _average_weights(self, terms: AverageTerms) -> None:
+        session = self._stepper.session
+        average = session.average_weights
+        if terms.may_compress:
+            average = functools.partial(
+                session.average_differences, len(session.membership.members)
+            )
+        if terms.have_kept_average and self.kept:
+            self.kept.load_weights()
+        elif terms.screens:
+            self.screen.average_weights(average, is_loaded=any(self._reconciler.changed()))
+        else:
+            average()
+
+    def _replace_by_average(self, terms: AverageTerms, with_weights: bool) -> None:
+        stepper = self._stepper
+        session = stepper.session
+        with session.abort_on_error():
+            if with_weights:
+                self._average_weights(terms)
+            if terms.screens:
+                self.screen.average_buffers()
+            else:
+                session.buffers.average(session.comm)
+            session.synchronize()
+        session.membership.check_counted(stepper.steps, lambda: _has_model_of_run(stepper))
 
     def average(self, accepts_few_bits: bool) -> None:
         """Inside averaged(), it also ends that block early, so that the average stays."""
@@ -134,47 +228,89 @@ class Averager:
             self._restore_own_model()
         self._drop_backup()
         self._reconciler.apply_script_changes()
-        terms = _barrier(stepper, self._reconciler, accepts_few_bits and not has_average)
-        _replace_by_average(stepper, not terms.are_equal, terms.may_compress)
+        stepper.rejections.before_result()
+        terms = self._agree(AverageRequest(accepts_few_bits=accepts_few_bits and not has_average))
+        self._replace_by_average(terms, with_weights=not terms.are_equal)
         stepper.set_average(True)
+        self.forget_kept()
 
     @contextlib.contextmanager
-    def averaged(self, exact: bool, accepts_few_bits: bool) -> Iterator[None]:
-        """Needs no other worker if the model is the average already.
-
-        Without `exact`, the last outer model takes the place of the average, if the method has one.
-        """
+    def averaged(self, request: AverageRequest) -> Iterator[None]:
+        """Needs no other worker if the model is the average already."""
         stepper = self._stepper
-        reconciler = self._reconciler
+        session = stepper.session
         if stepper.is_average or stepper.phase is Phase.AVERAGED:
             yield
             return
-        stepper.session.check_usable()
-        reconciler.apply_script_changes()
-        is_alone = not exact and bool(_absent_members(stepper))
-        terms = AverageTerms(are_equal=False, may_compress=False)
-        if not is_alone:
-            terms = _barrier(stepper, reconciler, accepts_few_bits)
-        # Weights that the script has loaded reach the outer model only in the next step.
-        outer_model = None if exact or any(reconciler.changed()) else stepper.outer_model()
+        session.check_usable()
+        self._reconciler.apply_script_changes()
+        if not request.accepts_outer_model:
+            stepper.rejections.before_result()
+        is_alone = request.accepts_outer_model and bool(_absent_members(stepper))
+        if is_alone:
+            terms = AverageTerms(is_outer_model_stale=self._is_outer_model_stale(request))
+        else:
+            terms = self._agree(request)
+        outer_model = self._choose_outer_model(request, terms)
+        if stepper.tuner:
+            stepper.tuner.note_evaluation(is_common=not is_alone)
+        with_weights = outer_model is None and not (is_alone or terms.are_equal)
+        keeps = request.keeps and with_weights and not terms.have_kept_average
+        source = checksums_of(session.parameters) if keeps else None
         with self._backed_up():
             if outer_model is not None:
-                stepper.session.parameters.assign(outer_model)
+                session.parameters.assign(outer_model)
             if not is_alone:
-                with_weights = outer_model is None and not terms.are_equal
-                _replace_by_average(stepper, with_weights, terms.may_compress)
+                self._replace_by_average(terms, with_weights)
+            if keeps:
+                self._keep_model(source, terms.may_compress)
             self._holds_exact_average = outer_model is None and not is_alone
             yield
 
-    @contextlib.contextmanager
-    def own_model_saved(self) -> Iterator[None]:
-        """Like `averaged`, for a caller that has the average and puts it into the model."""
-        if self.backup is not None:
-            yield
+    def _choose_outer_model(
+        self, request: AverageRequest, terms: AverageTerms
+    ) -> torch.Tensor | None:
+        """Returns the outer model if that is to take the place of the average."""
+        stepper = self._stepper
+        if request.evaluates:
+            self._evaluated_at = stepper.steps
+        if terms.is_outer_model_stale and request.accepts_outer_model:
+            self._note_stale_model()
+            return None
+        # Weights that the script has loaded reach the outer model only in the next step.
+        if not request.accepts_outer_model or any(self._reconciler.changed()):
+            return None
+        return stepper.outer_model()
+
+    def _note_stale_model(self) -> None:
+        stepper = self._stepper
+        if self._was_stale_at == stepper.steps:
             return
-        self._stepper.session.parameters.read()
-        with self._backed_up():
+        self._was_stale_at = stepper.steps
+        self._stale_evaluations += 1
+        if self._stale_evaluations == _STALE_UNTIL_WARNING and stepper.session.mesh.is_first:
+            _warnings.warn(
+                f"evaluations come more often than once in the interval of {stepper.interval} "
+                "steps, so they average the weights, which costs the traffic of several "
+                "intervals. Evaluate less often"
+            )
+
+    @contextlib.contextmanager
+    def averaged_once(self, request: AverageRequest) -> Iterator[None]:
+        """As `averaged`, but a second call after a step gives the same model, and asks nobody."""
+        with contextlib.ExitStack() as stack:
+            if kept := self.kept:
+                if self.backup is None:
+                    self._stepper.session.parameters.read()
+                    stack.enter_context(self._backed_up())
+                kept.load()
+            else:
+                stack.enter_context(self.averaged(request))
+                if self.kept is None:
+                    self._keep_model()
             yield
+            if self.kept is None:  # The caller has called average().
+                self._keep_model()
 
     @contextlib.contextmanager
     def _backed_up(self) -> Iterator[None]:
@@ -209,9 +345,7 @@ class Averager:
         session = self._stepper.session
         if not session.facts.workers_are_equal:
             session.parameters.assign(backup.x)
-        for name, buffer in session.parameters.buffers().items():
-            if name in backup.buffers and buffer.shape == backup.buffers[name].shape:
-                buffer.copy_(backup.buffers[name])
+        restore_buffers(session.parameters, backup.buffers)
 
     def _drop_backup(self) -> None:
         backup = self.backup

@@ -68,6 +68,7 @@ class ElasticMembership(Membership, Communicator):
         # These outlast a change of lanes, for which it closes and opens again.
         self._openings = 0
         self._total = 0
+        self._never_idles = False
         self._origin = ""
         self._properties: list[Property] = []
         self._describe_plan()
@@ -134,6 +135,7 @@ class ElasticMembership(Membership, Communicator):
         if self._agent is not None:
             self._agent.set_origin(self._origin)
         self.set_total(self._total)
+        self.set_never_idles(self._never_idles)
         self.set_properties(self._properties)
         _open.add(self)
         _protect_forks()
@@ -172,6 +174,15 @@ class ElasticMembership(Membership, Communicator):
         self._total = total
         if self._agent is not None:
             self._agent.set_total(total)
+
+    @property
+    def agent(self) -> Agent | None:
+        return self._agent
+
+    def set_never_idles(self, never_idles: bool) -> None:
+        self._never_idles = never_idles
+        if self._agent is not None:
+            self._agent.set_never_idles(never_idles)
 
     def set_properties(self, properties: list[Property]) -> None:
         self._properties = properties

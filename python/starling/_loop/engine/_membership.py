@@ -15,6 +15,7 @@ from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._comm._worker_mesh import WorkerMesh
 from starling._engine_callbacks import Transport
 from starling._loop.lanes._exchange_layout import ExchangeLayout
+from starling._loop.lanes._interfaces import Agent
 from starling._loop.lanes._lanes import Lanes, LocalLane
 from starling._loop.model._parameters import is_sharded
 from starling._loop.plan._loop_plan import Plan
@@ -144,6 +145,15 @@ class Membership(abc.ABC):
     def learners(self) -> int:
         """How many sites download the state in order to join. All members know it alike."""
         return 0
+
+    @property
+    def agent(self) -> Agent | None:
+        """The participant in the membership protocol, at a live site."""
+        return None
+
+    def set_never_idles(self, never_idles: bool) -> None:
+        """Tells the other sites, when this one joins, that it refuses idle steps."""
+        return None
 
     def excuse_waits(self) -> None:
         """Leaves the waits so far out of the advice that a site gets about waiting."""

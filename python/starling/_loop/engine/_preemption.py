@@ -80,7 +80,7 @@ class PreemptionHandler:
         self._stopping_signals: set[int] = {signal.SIGTERM}
         self._requested: Callable[[], object] = lambda: False
         self._iteration = 0
-        self._was_signalled = False
+        self.was_signalled = False
         self._asked_in = -2
         self._raised: BaseException | None = None
         self._steps_alone = 0
@@ -108,13 +108,13 @@ class PreemptionHandler:
         if self._iteration == 0:  # The script has had no occasion to call should_stop().
             stopping_signals = stopping_signals | (_SIGNALS_WITH_SHOULD_STOP - {signal.SIGHUP})
         if _signals.take() & stopping_signals:
-            self._was_signalled = True
+            self.was_signalled = True
             self.request_stop()
 
     def is_time_up(self) -> bool:
         """Returns whether a stop is due to a time limit, as opposed to the end of training."""
         self._poll_signals()
-        return self._was_signalled or self.is_stop_requested or bool(self._requested())
+        return self.was_signalled or self.is_stop_requested or bool(self._requested())
 
     def request_stop(self) -> None:
         self._asked_in = self._iteration

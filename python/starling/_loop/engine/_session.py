@@ -19,7 +19,7 @@ from starling._loop.engine import _compressed_average
 from starling._loop.engine._elastic_membership import ElasticMembership
 from starling._loop.engine._membership import FixedMembership, Membership
 from starling._loop.engine._model_sync import ModelSync
-from starling._loop.engine._state_placement import StatePlacement
+from starling._loop.engine._state_placement import StatePlacement, StateSize
 from starling._loop.lanes._exchange_layout import WHOLE, ExchangeLayout
 from starling._loop.lanes._interfaces import StepEngine
 from starling._loop.lanes._lane_engine import LaneEngine
@@ -90,7 +90,7 @@ class Session:
 
         self.mesh.check_agreement(plan)
         self.mixes_sgd_with_others = self._compare_optimizers()
-        self._placement = StatePlacement(device, torch.finfo(self.parameters.dtype).bits // 8)
+        self._placement = StatePlacement(device)
         _share_cores()
         membership_class = ElasticMembership if self.facts.is_elastic else FixedMembership
         self.membership: Membership = membership_class(self.mesh, options, self.plan)
@@ -166,6 +166,8 @@ class Session:
             self.plan.allocate()
             self._start_engine()
         self.buffers = BufferSync(self.model, self.parameters.device)
+        if self.facts.has_outer_step:
+            self.buffers.backup.renew()
         self._hooks = register_hooks()
 
     def _has_gloo(self) -> bool:
@@ -313,17 +315,30 @@ class Session:
         engines = [lane.engine for lane in lanes.local] if lanes else [self.local_engine]
         return [control for engine in engines if (control := engine.stream_control())]
 
+    def timing_reports(self) -> dict[int, list[float]]:
+        """As StreamControl.reports, with the same result in all processes of a worker."""
+        if isinstance(self.engine, LaneEngine):
+            return self.engine.reports()
+        return self.stream_controls()[0].reports()
+
+    def sum_in_worker(self, value: float) -> float:
+        """Adds up a number over this worker's processes, for a method that takes tokens."""
+        sum_over_shards = self.plan.sum_over_shards
+        return value if sum_over_shards is None else sum_over_shards.total(value)
+
     def place_state(self, has_trained: bool) -> None:
         """Lets method="auto" move the outer state, before the step's update."""
         if self.plan.moves_state:
             with self.abort_on_error():
                 self._placement.before_update(self, has_trained, self.engine.mixes())
 
-    def outer_vector_sizes(self) -> list[int]:
-        """Returns the sizes of the vectors that move: four of the method, and a lane's weights."""
+    def outer_state_size(self) -> StateSize:
+        item_size = torch.finfo(self.parameters.dtype).bits // 8
+        is_narrow = "algorithm.config.bfloat16_state: true" in self.facts.fields and item_size == 4
         if self._lanes is None:
-            return 4 * [self.facts.bucket_ends[-1]]
-        return 5 * [sum(len(lane.elements) for lane in self._lanes.local)]
+            return StateSize(self.facts.bucket_ends[-1], item_size, is_narrow, has_lanes=False)
+        elements = sum(len(lane.elements) for lane in self._lanes.local)
+        return StateSize(elements, item_size, is_narrow, has_lanes=True)
 
     def is_state_on_gpu(self) -> bool:
         return all(control.is_state_on_gpu() for control in self.stream_controls())
@@ -335,7 +350,7 @@ class Session:
                 control.move_state(to_gpu)
             if lanes is not None:
                 for lane in lanes.local:
-                    lane.move_x(self.parameters.device if to_gpu else torch.device("cpu"))
+                    lane.weights.move(self.parameters.device if to_gpu else torch.device("cpu"))
 
     def measure_rows(self) -> None:
         """Gives the step that is ending a torch optimizer's row squares. Lanes fetch their own."""
@@ -345,6 +360,9 @@ class Session:
             if elements := range(*control.rows_to_measure(self.local_engine.steps())):
                 squares = _row_squares.RowSquares(self.optimizer, self.parameters)
                 _row_squares.give_to(control, squares.of_elements(elements, self.facts.offsets))
+
+    def name_of(self, worker: int) -> str:
+        return f"worker {worker}" if self.options.site is None else f"site {worker}"
 
     def was_rejected(self) -> bool:
         """Returns whether an outer step has left this worker out since the last call."""

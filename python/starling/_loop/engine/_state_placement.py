@@ -6,7 +6,7 @@ Each process decides alone, because the host and the GPU compute the same bits.
 import functools
 import sys
 import weakref
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 import torch
 
@@ -19,10 +19,28 @@ _WORKSPACE_VECTORS = 5  # the temporaries of a slab, in vectors of its size
 _SCRATCH_SHARE = 1 / 8  # of a vector
 
 
+class StateSize(NamedTuple):
+    """The size of one process's outer state."""
+
+    elements: int  # of each vector
+    item_size: int
+    is_narrow: bool  # The momentum and the residual have bfloat16.
+    has_lanes: bool  # A turn then needs a copy of the weights.
+
+    def temporary_bytes(self) -> int:
+        slabs = _WORKSPACE_VECTORS * min(self.elements, _compressors.wide_slab())
+        return self.item_size * (slabs + self.has_lanes * self.elements)
+
+    def gpu_bytes(self) -> int:
+        """Includes the temporaries."""
+        vectors = (3 if self.is_narrow else 4) + _SCRATCH_SHARE
+        return int(self.item_size * vectors * self.elements) + self.temporary_bytes()
+
+
 class MovableState(Protocol):
     """The outer state of one process, which begins on the host whenever its engine restarts."""
 
-    def outer_vector_sizes(self) -> list[int]: ...
+    def outer_state_size(self) -> StateSize: ...
     def is_state_on_gpu(self) -> bool: ...
     def move_state(self, to_gpu: bool) -> None: ...
 
@@ -40,23 +58,11 @@ def _observe_failed_allocations() -> None:
     _torch_internals.on_gpu_out_of_memory(_advise_on_failed_allocation)
 
 
-def gpu_bytes(vectors: list[int], item_size: int) -> int:
-    """Returns what a state with vectors of these sizes takes on the GPU, with its temporaries."""
-    largest = max(vectors, default=0)
-    elements = sum(vectors) + _SCRATCH_SHARE * largest
-    return int(item_size * elements) + _workspace_bytes(largest, item_size)
-
-
-def _workspace_bytes(elements: int, item_size: int) -> int:
-    return _WORKSPACE_VECTORS * item_size * min(elements, _compressors.wide_slab())
-
-
 class StatePlacement:
     """Watches the peak of one GPU's memory, and takes at most half of what that leaves free."""
 
-    def __init__(self, device: torch.device, item_size: int) -> None:
+    def __init__(self, device: torch.device) -> None:
         self._device = device
-        self._item_size = item_size
         self._trained_steps = 0
         self._peak = 0  # The script may reset torch's own.
         self._is_decided = False
@@ -90,8 +96,8 @@ class StatePlacement:
             return
         if self._is_decided and not self.is_on_gpu:
             return
-        vectors = state.outer_vector_sizes()
-        needed = gpu_bytes(vectors, self._item_size)
+        size = state.outer_state_size()
+        needed = size.gpu_bytes()
         if self._is_decided:  # The job's growth has used up half of the reserve, or more.
             self.is_on_gpu = not self._has_failed and self._free_at_peak() >= needed / 2
         else:
@@ -99,18 +105,17 @@ class StatePlacement:
             self.is_on_gpu = 0 < needed <= self._free_at_peak() / 2
             _observe_failed_allocations()
         if self.is_on_gpu:
-            self.is_on_gpu = self._make_room(state, max(vectors, default=0))
+            self.is_on_gpu = self._make_room(state, size.temporary_bytes())
         if not self.is_on_gpu:
             state.move_state(to_gpu=False)
 
-    def _make_room(self, state: MovableState, elements: int) -> bool:
+    def _make_room(self, state: MovableState, temporary_bytes: int) -> bool:
         """Returns whether the state is on the GPU, and torch has cached the turn's temporaries."""
         self._is_allocating = True
         try:
             if not state.is_state_on_gpu():
                 state.move_state(to_gpu=True)
-            size = _workspace_bytes(elements, self._item_size)
-            torch.empty(size, dtype=torch.uint8, device=self._device)
+            torch.empty(temporary_bytes, dtype=torch.uint8, device=self._device)
         except torch.cuda.OutOfMemoryError:
             return False
         finally:

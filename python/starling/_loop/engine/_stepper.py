@@ -2,6 +2,8 @@
 
 import contextlib
 import enum
+import functools
+import operator
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -13,9 +15,10 @@ from starling._comm._communicator import Call
 from starling._errors import RunError
 from starling._gpu._pieces import on_host
 from starling._loop.engine._auto_tuner import AutoTuner
+from starling._loop.engine._rejections import RejectionHandler
 from starling._loop.engine._session import Session
 from starling._loop.engine._tokens import TokenCounter
-from starling._loop.model._checks import DIVERGENCE_REMEDY, DivergenceCheck, SameDataCheck
+from starling._loop.model._checks import DivergenceCheck, SameDataCheck
 from starling._loop.model._edit_watch import EditWatch
 from starling._loop.plan import _engine_state, _loop_plan
 
@@ -44,17 +47,31 @@ _NEXT_PHASES = {
 class Iteration(NamedTuple):
     """What is known in advance about an iteration of steps()."""
 
+    step: int
     is_common: bool  # False if train.sync_seconds may make other workers skip the step
     is_last: bool
     is_idle: bool  # This worker mixes, but does not train.
+    may_have_absent_members: bool
     absent_members: list[int]  # whose scripts do not see this iteration, because they idle
+
+
+class AverageFlag(enum.IntFlag):
+    """What a worker says before an average. A site of version 0.5.0 sets none."""
+
+    KNOWS_FLAGS = 1
+    WANTS_SCREENING = 2
+    HAS_SEEN_OUTER_MODEL = 4
+    HAS_KEPT_AVERAGE = 8
 
 
 class AverageTerms(NamedTuple):
     """What all workers have reported before an average."""
 
-    are_equal: bool  # All hold the outer model of the same step.
-    may_compress: bool  # All accept _compressed_average.py, and have the same outer model.
+    are_equal: bool = False  # All hold the outer model of the same step.
+    may_compress: bool = False  # All accept _compressed_average.py, and have the same outer model.
+    screens: bool = False
+    is_outer_model_stale: bool = False
+    have_kept_average: bool = False
 
 
 class _BarrierReport(NamedTuple):
@@ -85,6 +102,9 @@ class Stepper:
         self.current_iteration: Iteration | None = None
         self.tuner = AutoTuner(session) if facts.tunes_interval else None
         self._weighted_steps = 1  # Without idle steps, all workers make equally many.
+        self.resumed_at = 0
+        self.mixed_at = 0  # the steps at the last outer step, if this process has made any
+        self.rejections = RejectionHandler(session)
         self._divergence_check = DivergenceCheck()
         self._same_data_check = SameDataCheck()
         self.edit_watch = EditWatch()
@@ -101,6 +121,17 @@ class Stepper:
     @property
     def is_idle(self) -> bool:
         return self.current_iteration is not None and self.current_iteration.is_idle
+
+    @property
+    def interval(self) -> int:
+        return (
+            self.tuner.schedule.at(self.steps) if self.tuner else self.session.facts
+        ).every_steps
+
+    @property
+    def screens(self) -> bool:
+        """Whether the outer step rejects what is not finite."""
+        return self.tokens.are_weights or self.session.facts.rejects_outliers
 
     def enter(self, phase: Phase) -> None:
         assert phase in _NEXT_PHASES[self._phase], (self._phase, phase)
@@ -176,21 +207,26 @@ class Stepper:
     def _end_in_engine(self) -> None:
         while self.next_bucket < len(self.session.facts.bucket_ends):
             self.mark_bucket_ready()
-        with _timeline.span("end step"):
+        timing = self.tuner.mixing(not self.is_idle) if self.tuner else contextlib.nullcontext()
+        with _timeline.span("end step"), timing:
             self.session.measure_rows()
             self.session.engine.end_step()
 
     def _after_outer_step(self) -> None:
         session = self.session
         engine = session.engine
+        self.mixed_at = self.steps
         self.tokens.restart()
         if self.tokens.examples_per_step and not self.tokens.are_given:
-            self.tokens.check_partners(engine.shares(), engine.norms(), session.facts.takes_norms)
+            self.tokens.check_partners(
+                engine.shares(), engine.norms(), engine.rejections_by_worker()
+            )
         if session.options.site is not None and session.mesh.is_first:
             self._same_data_check.after_outer_step(session.plan.worker, engine.norms())
-        if session.was_rejected():
-            self._after_rejection()
-        elif not self.tokens.are_weights:  # A weighted step rejects what is not finite.
+        was_rejected = session.was_rejected()
+        if was_rejected or self.screens:
+            self.rejections.after_outer_step(self.steps, was_rejected)
+        else:
             self._divergence_check.after_outer_step(session.comm, session.parameters)
         for control in session.stream_controls():
             if warning := control.take_warning():
@@ -200,18 +236,6 @@ class Stepper:
                 "the sites' models differ after an outer step, which should give all the same "
                 "bits. Check that they have the same build, and that no memory is faulty. A "
                 "site that is started again takes over a peer's model"
-            )
-
-    def _after_rejection(self) -> None:
-        session = self.session
-        if session.optimizer is not None:
-            session.optimizer.state.clear()
-        if session.mesh.rank_in_worker == 0:
-            _warnings.warn(
-                f"worker {session.plan.worker} got no weight in step {self.steps - 1}, because its "
-                "pseudo-gradient was not finite or too large (reject_above). It restarts from the "
-                "others' model, with a fresh inner optimizer. If this recurs, "
-                f"{DIVERGENCE_REMEDY}"
             )
 
     def after_script_step(self) -> None:
@@ -235,6 +259,7 @@ class Stepper:
 
     def resume_at(self, steps: int, tokens: float) -> None:
         self.steps = steps
+        self.resumed_at = steps
         self._is_counted = False
         self.is_average = False
         self.tokens.restart(tokens)
@@ -276,19 +301,33 @@ class Stepper:
         self._complete_exchanges(reports)
         return [report.numbers for report in reports]
 
-    def barrier_for_average(self, holds_outer_model: bool, may_compress: bool) -> AverageTerms:
+    def barrier_for_average(
+        self, holds_outer_model: bool, may_compress: bool, flags: AverageFlag
+    ) -> AverageTerms:
         """Like `checked_barrier`, but the workers may differ by local steps, which need no peer."""
         session = self.session
         # A process without a lane has posted nothing, but must decide like the rest of its worker.
         is_in_flight = session.facts.stays_in_flight or session.comm.has_pending
-        reports = self._gather(Call.AVERAGED, is_in_flight, holds_outer_model, may_compress)
+        reports = self._gather(
+            Call.AVERAGED, is_in_flight, holds_outer_model, may_compress, int(flags)
+        )
         # Plain all-reduce keeps workers in step by itself, and inside join() their steps differ.
         if not (session.options.legacy or session.facts.defers_update):
             self._compare_steps(reports)
         self._complete_exchanges(reports)
+        all_flags = [AverageFlag(report.numbers[3]) for report in reports]
+        of_all = functools.reduce(operator.and_, all_flags)
+        of_any = (
+            functools.reduce(operator.or_, all_flags)
+            if AverageFlag.KNOWS_FLAGS in of_all
+            else of_all
+        )
         return AverageTerms(
             are_equal=all(report.numbers[1] and report.steps == self.steps for report in reports),
             may_compress=all(report.numbers[2] for report in reports),
+            screens=AverageFlag.WANTS_SCREENING in of_any,
+            is_outer_model_stale=AverageFlag.HAS_SEEN_OUTER_MODEL in of_any,
+            have_kept_average=AverageFlag.HAS_KEPT_AVERAGE in of_all,
         )
 
     def _gather(self, call: Call, *numbers: int) -> list[_BarrierReport]:

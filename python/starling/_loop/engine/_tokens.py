@@ -6,9 +6,6 @@ import math
 from starling import _warnings
 from starling._errors import ConfigError
 
-# With reject_above, one outer step without a weight may be a rejection.
-_STEPS_BESIDE_REJECTIONS = 3
-
 
 @dataclasses.dataclass
 class TokenCounter:
@@ -21,7 +18,6 @@ class TokenCounter:
     examples_per_step: int = 0  # A framework's default weight, for a script that gives no tokens.
     _has_given_up_examples: bool = False
     _weighted: set[int] = dataclasses.field(default_factory=set)  # the sites seen with a weight
-    _unweighted_steps: int = 0
 
     def set_examples_per_step(self, examples: int) -> None:
         if not self._has_given_up_examples:
@@ -31,13 +27,15 @@ class TokenCounter:
         """Returns this process's weight in an outer step, if it has trained for `steps`."""
         return self.count if self.are_given else self.examples_per_step * steps
 
-    def check_partners(self, shares: list[float], norms: list[float], may_reject: bool) -> None:
+    def check_partners(
+        self, shares: list[float], norms: list[float], rejections: list[int]
+    ) -> None:
         """Gives up the default weight if a site has none, which would otherwise never count."""
         self._weighted.update(site for site, share in enumerate(shares) if share)
         trained = {site for site, norm in enumerate(norms) if 0 < norm < math.inf}
-        unweighted = trained - self._weighted
-        self._unweighted_steps = self._unweighted_steps + 1 if unweighted and any(shares) else 0
-        if self._unweighted_steps < (_STEPS_BESIDE_REJECTIONS if may_reject else 1):
+        rejected = {site for site, count in enumerate(rejections) if count}
+        unweighted = trained - self._weighted - rejected
+        if not (unweighted and any(shares)):
             return
         self._has_given_up_examples = True
         self.examples_per_step = 0

@@ -20,7 +20,13 @@ class _OuterStepResult(NamedTuple):
     do_anchors_differ: bool
     was_rejected: bool
     changed: range  # the elements of its x
-    lr_scale: float = 1  # for the local steps that follow
+    lr_scale: float  # for the local steps that follow
+    rejections_by_worker: list[int]
+    rejections_in_a_row: list[int]
+    reports: dict[int, list[float]]
+
+
+_NO_RESULT = _OuterStepResult([], [], False, False, range(0), 1, [], [], {})
 
 
 class _Needs(NamedTuple):
@@ -54,7 +60,7 @@ class LaneEngine:
         lanes.start(local_engine)
         self._plan = plan
         self._tokens: float | None = None
-        self._results = [_OuterStepResult([], [], False, False, range(0))]  # by lane
+        self._results = [_NO_RESULT]  # by lane
         self._mixes = False
         self._applies_mean = False
         self._rejections = 0
@@ -76,19 +82,20 @@ class LaneEngine:
         self._mixes = self._local_engine.mixes_in(self._local_engine.steps())
 
     def bucket_ready(self, bucket: int) -> None:
-        pass
-
-    def end_step(self) -> None:
-        local_engine = self._local_engine
         plan = self._plan
-        step = self._local_engine.steps()
+        if bucket + 1 < len(plan.facts.bucket_ends):
+            return
         # LaneMembers pushes the state when the site asks to join, and nothing is loaded after that.
         if self._may_be_edited and not plan.facts.is_elastic:
             self._lanes.push_state()
         self._may_be_edited = False
-        local_engine.local_step()
-        if not plan.facts.tunes_interval:
-            self._applies_mean = local_engine.mixes_in(step - plan.facts.delay)
+        self._local_engine.local_step()
+
+    def end_step(self) -> None:
+        facts = self._plan.facts
+        step = self._local_engine.steps() - 1
+        if not facts.tunes_interval:
+            self._applies_mean = self._local_engine.mixes_in(step - facts.delay)
         if self._mixes or self._applies_mean:
             self._step_in_lanes(step)
 
@@ -100,6 +107,8 @@ class LaneEngine:
         mixing_step = step if self._mixes else step - max(facts.delay, 1)
         own_needs = {lane: _needs_of(lane, step, mixing_step) for lane in lanes.local}
         needs = lanes.gather([*own_needs.values()])
+        for lane, need in own_needs.items():
+            lane.weights.allocate(need.weights)
         lanes.push_weights([need.weights for need in needs])
         if any(need.row_squares for need in needs):
             lanes.push_row_squares(self._row_measure(), [need.row_squares for need in needs])
@@ -112,6 +121,7 @@ class LaneEngine:
             self._local_engine.restart_optimizer()
         if was_rejected or facts.keeps_local_steps or not (self._mixes and facts.delay):
             lanes.pull_weights([result.changed for result in self._results])
+        lanes.free_weights()
         # The OuterState of overlapped_diloco catches up only when somebody drains.
         if facts.keeps_local_steps or (self._mixes and facts.stays_in_flight):
             lanes.leave_in_flight()
@@ -150,6 +160,9 @@ class LaneEngine:
             was_rejected,
             changed,
             control.lr_scale() if control else 1,
+            engine.rejections_by_worker(),
+            engine.rejections_in_a_row(),
+            control.reports() if control else {},
         )
 
     def quiesce(self) -> None:
@@ -173,6 +186,15 @@ class LaneEngine:
 
     def rejections(self) -> int:
         return self._rejections
+
+    def rejections_by_worker(self) -> list[int]:
+        return self._results[0].rejections_by_worker
+
+    def rejections_in_a_row(self) -> list[int]:
+        return self._results[0].rejections_in_a_row
+
+    def reports(self) -> dict[int, list[float]]:
+        return self._results[0].reports
 
     def _bytes_of_lanes(self) -> int:
         return sum(lane.bytes_sent for lane in self._lanes.local)

@@ -30,6 +30,8 @@ class _SiteStatus:
     waited: float = 0
     training_share: float = 1
     learners: int = 0
+    sites_that_never_idle: list[int] = dataclasses.field(default_factory=list)
+    exchange_seconds: tuple[int, float, float] = (0, 0, 0)
 
 
 class _ProcessStatus(NamedTuple):
@@ -114,6 +116,24 @@ class LaneMembers(LaneObserver):
     def learners(self) -> int:
         return self._worst_agent().learners() if self._agents else self._received.learners
 
+    def sites_that_never_idle(self) -> list[int]:
+        if not self._agents:
+            return self._received.sites_that_never_idle
+        return self._worst_agent().sites_that_never_idle()
+
+    def exchange_seconds(self) -> tuple[int, float, float]:
+        return (
+            self._agents[0].exchange_seconds() if self._agents else self._received.exchange_seconds
+        )
+
+    def set_never_idles(self, never_idles: bool) -> None:
+        for agent in self._agents:
+            agent.set_never_idles(never_idles)
+
+    def set_contribution(self, weight: float, rejections: int) -> None:
+        for agent in self._agents:
+            agent.set_contribution(weight, rejections)
+
     def excuse_waits(self) -> None:
         for agent in self._agents:
             agent.excuse_waits()
@@ -143,6 +163,8 @@ class LaneMembers(LaneObserver):
                 waited=self.waited(),
                 training_share=self.training_share(),
                 learners=self.learners(),
+                sites_that_never_idle=self.sites_that_never_idle(),
+                exchange_seconds=self.exchange_seconds(),
             )
         return _ProcessStatus(site, self._stops_all, self.lanes_of_run())
 

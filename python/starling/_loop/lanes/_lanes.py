@@ -21,6 +21,7 @@ from starling._engine_callbacks import Transport
 from starling._gpu import _batches, _device
 from starling._loop.lanes._exchange_layout import ExchangeLayout, LanePlan
 from starling._loop.lanes._executor import LaneExecutor
+from starling._loop.lanes._lane_weights import LaneWeights
 from starling._loop.lanes._outer_state import OuterState
 from starling._loop.lanes._pending_outer_step import PendingOuterStep
 from starling._loop.lanes._row_exchange import Transfer, copy_rows, exchange_rows
@@ -62,17 +63,16 @@ class LocalLane:
         size = lane.facts.bucket_ends[-1]
         parameters = process_plan.parameters
         # With offload the engine only copies x, so x can stay on the host too.
-        device = "cpu" if lane.facts.offloads else parameters.device
+        device = torch.device("cpu") if lane.facts.offloads else parameters.device
         dtype = parameters.dtype
-        x = torch.zeros(size, dtype=dtype, device=device)
+        self.weights = LaneWeights(size, dtype, device)
+        x = self.x
         g = functools.cache(lambda: torch.empty(size, dtype=dtype, device=device))
-        holder = [x]  # x moves with the state.
-        self._holder = holder
         self._g = g
         if process_plan.on_gpu:
             self._addresses = [
                 _device.register_provider(size * x.element_size(), get)
-                for get in (lambda: holder[0], g)
+                for get in (self.weights.vector, g)
             ]
         else:
             self._addresses = [x.data_ptr(), g().data_ptr()]
@@ -83,10 +83,7 @@ class LocalLane:
 
     @property
     def x(self) -> torch.Tensor:
-        return self._holder[0]
-
-    def move_x(self, device: torch.device) -> None:
-        self._holder[0] = self.x.to(device)
+        return self.weights.vector()
 
     def mark_changed(self, elements: range) -> None:
         self.changed = _hull(self.changed, elements)
@@ -453,6 +450,13 @@ class Lanes:
         self.pull_weights()
         for x, values in backups:
             x.copy_(values)
+        self.free_weights()
+
+    def free_weights(self) -> None:
+        """Frees the lanes' x on the GPU, if the method gets all that it reads of them anew."""
+        for lane in self.local:
+            if lane.plan.facts.keeps_local_steps:
+                lane.weights.free_on_gpu()
 
     def abort(self, wait: bool = False) -> None:
         if self._pending_step is not None:

@@ -39,11 +39,12 @@ class OuterState:
         def allocate(name: str, state: _device.Buffer | bytes) -> bytes | None:
             if isinstance(state, bytes):
                 return state
-            address, count, _ = state
+            address, count, type_name = state
             if name in (_engine_state.ANCHOR, _engine_state.INTERVAL_START):
                 self._vectors[name] = self._copy(None)
             elif count and not address:
-                self._vectors[name] = zeros(count, parameters.dtype, self._device)
+                dtype = torch.bfloat16 if type_name == "BF16" else parameters.dtype
+                self._vectors[name] = zeros(count, dtype, self._device)
             return None
 
         local_engine.visit_state(allocate)
@@ -92,7 +93,7 @@ class OuterState:
         host_group.any(False)  # Nobody may read before all have written.
         for name, file in self._files.items():
             if file is not None:
-                self._vectors[name] = file.copy_on_write(self._parameters.dtype)
+                self._vectors[name] = file.copy_on_write(self._vectors[name].dtype)
 
     def close(self) -> None:
         self.stop()

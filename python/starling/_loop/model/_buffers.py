@@ -1,11 +1,13 @@
 """Synchronizes a model's buffers during training."""
 
+import functools
 from typing import Any, NamedTuple
 
 import torch
 
 from starling import _torch_internals
 from starling._comm._communicator import Communicator
+from starling._loop.model._buffer_backup import BufferBackup
 from starling._loop.model._parameters import ignored, local
 
 
@@ -32,6 +34,14 @@ def _spec_of(buffer: torch.Tensor | None) -> tuple[torch.Size, torch.dtype] | No
     return local(buffer).shape, buffer.dtype
 
 
+def _floating_point(slots: list[tuple[dict[str, Any], str]]) -> dict[int, torch.Tensor]:
+    return {
+        index: local(registry[name])
+        for index, (registry, name) in enumerate(slots)
+        if _is_dense(registry.get(name)) and registry[name].is_floating_point()
+    }
+
+
 class BufferSync:
     """Broadcasts or averages a model's buffers between workers.
 
@@ -45,6 +55,7 @@ class BufferSync:
         self._persistent_slots: list[tuple[dict[str, Any], str]] = []
         # A non-persistent buffer may be a cache, which can grow in one worker alone.
         self._cache_slots: list[tuple[dict[str, Any], str, _TensorSpec]] = []
+        self.backup = BufferBackup(functools.partial(_floating_point, self._persistent_slots))
         ignored_ids = ignored(model)
         for module in model.modules():
             registry, non_persistent = _torch_internals.buffers_of(module)
@@ -95,17 +106,27 @@ class BufferSync:
         for cache, source_cache, fit in zip(caches, received, source_fits, strict=True):
             cache.copy_(torch.where(fit.to(cache.device), source_cache, cache))
 
-    def average(self, comm: Communicator, weight: float | None = None) -> int:
+    def averaged_buffers(self) -> list[torch.Tensor]:
+        return [*_floating_point(self._persistent_slots).values()]
+
+    def average(
+        self, comm: Communicator, weight: float | None = None, counts: bool | None = None
+    ) -> int:
         """Gives all workers the mean of their persistent floating-point buffers.
 
-        Returns the bytes of the all-reduced vector.
+        If all give `counts`, it is the mean of those that do. Returns the bytes of
+        the all-reduced vector.
         """
-        buffers = [buffer for buffer in self._persistent() if buffer.is_floating_point()]
+        buffers = self.averaged_buffers()
         if not buffers:
             return 0
         # In float64, so that a buffer that all workers share stays as it is.
         flat = torch.cat([b.flatten().to(self._device, torch.float64) for b in buffers])
-        if weight is None:
+        if counts is not None:
+            own = torch.cat([flat, flat.new_ones(1)])
+            sums = comm.sum(own if counts else own.zero_())
+            mean = torch.where(sums[-1] > 0, sums[:-1] / sums[-1], flat)
+        elif weight is None:
             mean = comm.average(flat)
         else:
             mean = comm.average(flat * weight, weight)

@@ -155,6 +155,7 @@ class Parameters:
     ) -> None:
         self.model = model
         self.sharded = sharded
+        self.needs_g = True
         self.node_memory: NodeMemory | None = None  # while replicas exchange in lanes
         group_of = {p: k for k, group in enumerate(groups) for p in group["params"]}
         names = {p: uncompiled(name) for name, p in model.named_parameters()}
@@ -285,7 +286,12 @@ class Parameters:
         return buffers
 
     def allocate(
-        self, offsets: Sequence[int], ends: Sequence[int], gradients_only: bool, lazy: bool
+        self,
+        offsets: Sequence[int],
+        ends: Sequence[int],
+        gradients_only: bool,
+        lazy: bool,
+        needs_g: bool,
     ) -> None:
         """Allocates x and g, with tensors that begin at `offsets` and buckets that end at `ends`.
 
@@ -293,7 +299,10 @@ class Parameters:
 
         If `lazy`, a step copies into x and g only when somebody asks for them, which a local step
         with a torch optimizer does not. That needs a GPU, where the engine asks for each use.
+
+        Without `needs_g`, the engine never reads g, so the gradients stay where they are.
         """
+        self.needs_g = needs_g
         self._offsets = offsets
         self._is_lazy = lazy
         self._size = ends[-1]
@@ -326,7 +335,7 @@ class Parameters:
             if self.is_copy:
                 self._x = torch.zeros(size, dtype=self.dtype, device=self.device)
             self.flatten(self._offsets, size)
-            if not self._is_lazy:
+            if self.needs_g and not self._is_lazy:
                 self._allocate_g()
         # The addresses of x and g for the engine.
         if _device.is_gpu(self.device):
@@ -335,8 +344,11 @@ class Parameters:
                 _device.register_provider(size, self._provider("x")),
                 _device.register_provider(size, self._provider("g")),
             )
-        else:
+        elif self._g is not None:
             self.addresses = self.x.data_ptr(), self.g.data_ptr()
+        else:
+            self._unused_g = zeros(size, self.dtype, self.device)
+            self.addresses = self.x.data_ptr(), self._unused_g.data_ptr()
 
     def _provider(self, vector: str) -> Callable[[], torch.Tensor]:
         """The table of providers is global, and must not keep the model alive."""
@@ -401,14 +413,16 @@ class Parameters:
         With `narrow` it has the parameters' own type, if they have only one.
         """
         sources = self.weights() if vector is None else self.views_of(vector)
-        dtype = self._dtypes[0] if narrow and len(set(self._dtypes)) == 1 else self.dtype
+        dtype = self.dtype if vector is None else vector.dtype
+        if narrow and len(set(self._dtypes)) == 1:
+            dtype = self._dtypes[0]
 
         def fill(target: torch.Tensor) -> None:
             for source, part in zip(sources, self.views_of(target), strict=True):
                 copy_changes(source, part)
 
         if self.node_memory is not None:
-            name = f"weights-{sum(map(checksum, sources))}"
+            name = f"weights-{dtype}-{sum(map(checksum, sources))}"
             shared = self.node_memory.snapshot(name, self._size, dtype, fill)
             if shared is not None:
                 return shared
@@ -447,7 +461,7 @@ class Parameters:
 
     def end_step(self) -> None:
         """Frees a lazy g, unless the update has needed it and the next one will too."""
-        if self._is_lazy and not self._keeps_g:
+        if (self._is_lazy or not self.needs_g) and not self._keeps_g:
             self._g = None
             self._g_views = []
         self._g_was_used = False
@@ -560,6 +574,19 @@ class Parameters:
         else:
             parameter.grad = view
             self._trimmer.add(view)
+
+    def collect_from(self, first_bucket: int) -> None:
+        """Collects the gradients of that bucket and the later ones."""
+        if self._g is None and not self.sharded:  # Only the rare ones need any work.
+            self.missing.clear()
+            for index, parameter in enumerate(self.params):
+                gradient = parameter.grad
+                if gradient is None or gradient.is_sparse:
+                    self._prepare_gradient(index)
+            return
+        for bucket in self.buckets[first_bucket:]:
+            for index in bucket:
+                self.collect(index)
 
     def _set_gradient(self, index: int, values: torch.Tensor) -> None:
         """Makes `values` a parameter's gradient."""

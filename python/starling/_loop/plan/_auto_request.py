@@ -15,6 +15,7 @@ INTERVAL = "mixing.every_steps"
 CHOICES = "choice"  # their key in a history, beside the changes of members
 RECIPE_KEY = "recipe"  # in `set`, and in a choice that was not made for EARLIER_RECIPE
 EXACT_AVERAGE_KEY = "exact_average"  # in `set`
+ADAPT_KEY = "adapt"  # in `set`
 
 # Overrides that tune the rule of EARLIER_RECIPE, or that fragments cannot follow.
 _NEED_EARLIER_RECIPE = {
@@ -40,6 +41,7 @@ class MethodRequest(NamedTuple):
     recorded_choices: object = None  # of a history that is replayed
     follows_checkpoint: bool = False  # A checkpoint of the other recipe changes `method`.
     keeps_average_exact: bool = False
+    adapts: bool = True
 
     @property
     def compresses_average(self) -> bool:
@@ -71,6 +73,13 @@ def _recipe_of_history(choices: object) -> object:
     return first.get(RECIPE_KEY, EARLIER_RECIPE) if isinstance(first, Mapping) else None
 
 
+def _pop_flag(overrides: dict[str, object], key: str, default: bool) -> bool:
+    value = overrides.pop(key, default)
+    if not isinstance(value, bool):
+        raise ConfigError(f'"{key}" in set= is True or False, not {value!r}')
+    return value
+
+
 def resolve(options: Options) -> MethodRequest:
     # A config file of that name stays what it was in releases.
     if options.method != "auto" or os.path.isfile("auto"):
@@ -79,9 +88,8 @@ def resolve(options: Options) -> MethodRequest:
         return MethodRequest(RECIPE, options.overrides, is_auto=True, follows_checkpoint=True)
     overrides = dict(options.overrides)
     recipe = overrides.pop(RECIPE_KEY, None)
-    is_exact = overrides.pop(EXACT_AVERAGE_KEY, False)
-    if not isinstance(is_exact, bool):
-        raise ConfigError(f'"{EXACT_AVERAGE_KEY}" in set= is True or False, not {is_exact!r}')
+    is_exact = _pop_flag(overrides, EXACT_AVERAGE_KEY, False)
+    adapts = _pop_flag(overrides, ADAPT_KEY, True)
     choices = None
     history = overrides.get("faults")
     if isinstance(history, Mapping):
@@ -99,5 +107,5 @@ def resolve(options: Options) -> MethodRequest:
         )
     sets_interval = INTERVAL in paths
     return MethodRequest(
-        recipe, overrides, True, sets_interval, choices, follows_checkpoint, is_exact
+        recipe, overrides, True, sets_interval, choices, follows_checkpoint, is_exact, adapts
     )

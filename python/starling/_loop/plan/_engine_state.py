@@ -20,7 +20,10 @@ ROW_WEIGHTS = "algorithm/row_weights"  # a worker's own, with one number for eac
 _SHARED_OVERLAP_COUNTERS = {
     f"algorithm/{name}" for name in ("effective_workers", "last_mixing_step", "last_turn", "scales")
 }
-OVERLAP_COUNTERS = _SHARED_OVERLAP_COUNTERS | {"algorithm/fragment_tokens"}
+OVERLAP_COUNTERS = _SHARED_OVERLAP_COUNTERS | {
+    "algorithm/fragment_tokens",
+    "algorithm/recent_norms",
+}
 # Vectors that are laid out as the parameters are, and can be split by parameter.
 BY_TENSOR = (ANCHOR, INTERVAL_START, "algorithm/outer_momentum", "algorithm/left_out")
 _OUTER_STEP_ENTRIES = {

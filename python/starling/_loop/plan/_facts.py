@@ -1,6 +1,7 @@
 """The properties of a resolved method, as the engine reports them."""
 
 import dataclasses
+import functools
 from typing import Any
 
 from starling import _engine
@@ -54,6 +55,16 @@ class Facts:
             {name: tuple(value) for name, value in facts.items() if isinstance(value, list)}
         )
         return cls(**facts)
+
+    def algorithm_number(self, name: str) -> float:
+        """Returns a numeric field of the algorithm's config, or 0 if that is absent."""
+        prefix = f"algorithm.config.{name}: "
+        return next((float(one[len(prefix) :]) for one in self.fields if one.startswith(prefix)), 0)
+
+    @functools.cached_property
+    def rejects_outliers(self) -> bool:
+        limits = map(self.algorithm_number, ("reject_above", "spike_factor"))
+        return self.has_outer_step and any(limits)
 
     @property
     def in_python(self) -> bool:

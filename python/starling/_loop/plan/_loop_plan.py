@@ -277,7 +277,18 @@ class Plan:
         options = self._options
         lazy = self.is_whole and self.inner is not None
         lazy &= not (facts.workers_are_equal or options.legacy)
-        self.parameters.allocate(facts.offsets, facts.bucket_ends, options.gradients_only, lazy)
+        self.parameters.allocate(
+            facts.offsets, facts.bucket_ends, options.gradients_only, lazy, self._needs_g()
+        )
+
+    def _needs_g(self) -> bool:
+        """Returns False where only the torch optimizer reads the gradients."""
+        options = self._options
+        if self.inner is None or options.legacy or options.in_backward:
+            return True
+        # A script may clip sparse gradients, which g has made dense by then.
+        is_sparse = any(vars(one).get("sparse") is True for one in self.parameters.model.modules())
+        return is_sparse or self.facts.clip_norm > 0 or not self.facts.keeps_local_steps
 
     def peers(self, weighs: bool) -> list[int]:
         """Returns the workers to whom later steps may send messages, beside all-reduces."""

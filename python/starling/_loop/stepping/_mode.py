@@ -34,6 +34,7 @@ class StepMode:
         self._reconciler = reconciler
         self._guards = guards
         self.profiler: Profiler | None = None  # while profile() records
+        self._profile_hooks: list[RemovableHandle] = []
         self.dropped_gradients = 0  # steps so far with an overflow, or made by `skip`
         self._syncs = True  # False in no_sync()
         self._sends_in_backward = False
@@ -63,13 +64,25 @@ class StepMode:
                     _hooks.weakly(self._on_forward_of_model), self._FORWARD_IS_OPTIONAL
                 )
                 hooks.append(_torch_internals.before_forward(module, hook))
-        if on_gradient := self._gradient_hook():
-            on_gradient = _hooks.weakly(on_gradient)
-            for index, parameter in enumerate(session.parameters.params):
-                hooks.append(
-                    _hooks.after_gradient(parameter, functools.partial(on_gradient, index))
-                )
-        return hooks
+        self._hook_for_profile()
+        return hooks + self._hook_gradients() if session.parameters.needs_g else hooks
+
+    def _hook_gradients(self) -> list["RemovableHandle"]:
+        on_gradient = self._gradient_hook()
+        if on_gradient is None:
+            return []
+        on_gradient = _hooks.weakly(on_gradient)
+        return [
+            _hooks.after_gradient(parameter, functools.partial(on_gradient, index))
+            for index, parameter in enumerate(self._session.parameters.params)
+        ]
+
+    def _hook_for_profile(self) -> None:
+        """Hooks the gradients while a profile records, if nothing else needs them."""
+        while self._profile_hooks:
+            self._profile_hooks.pop().remove()
+        if self.profiler is not None and not self._session.parameters.needs_g:
+            self._profile_hooks = self._hook_gradients()
 
     def _gradient_hook(self) -> Callable[..., None] | None:
         # FSDP2 keeps its gradients, and an old torch's hooks would come before those of DDP.
@@ -93,6 +106,7 @@ class StepMode:
         """Installs a profiler, and returns the previous one."""
         previous = self.profiler
         self.profiler = profiler
+        self._hook_for_profile()
         return previous
 
     def cancel_profile(self, why: str) -> None:
@@ -224,15 +238,9 @@ class StepMode:
 
     def _update(self, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> None:
         self._guards.check_weights()
-        self._collect(self._stepper.next_bucket)
+        self._session.parameters.collect_from(self._stepper.next_bucket)
         self._unscale(scale, found_inf)
         self._end()
-
-    def _collect(self, first_bucket: int) -> None:
-        parameters = self._session.parameters
-        for bucket in parameters.buckets[first_bucket:]:
-            for index in bucket:
-                parameters.collect(index)
 
     def _unscale(self, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> bool:
         """Returns whether the gradient is finite."""
@@ -259,7 +267,7 @@ class StepMode:
                 self._guards.keep_equal()
         profiler = self.set_profiler(None)
         if profiler is not None and profiler.end_step(stepper):
-            self.profiler = profiler
+            self.set_profiler(profiler)
 
     def _end_in_engine(self) -> None:
         self._stepper.end()

@@ -95,7 +95,7 @@ class _BucketedMode(StepMode):
             self._stepper.enter(Phase.IDLE)
         self._begin()
         with self._session.abort_on_error(), torch.no_grad():
-            self._collect(self._stepper.next_bucket)
+            self._session.parameters.collect_from(self._stepper.next_bucket)
             self._end()
 
     def _end_in_engine(self) -> None:
@@ -125,7 +125,7 @@ class InBackwardMode(_BucketedMode):
             )
         self._guards.trust_weights()
         if not is_reduced:
-            self._collect(self._stepper.next_bucket)
+            self._session.parameters.collect_from(self._stepper.next_bucket)
             self._end()
 
     def skip(self) -> None:
@@ -166,7 +166,7 @@ class DeferredUpdateMode(_BucketedMode):
         if self._stepper.phase is not Phase.REDUCED:
             super()._update(scale, found_inf)
         else:
-            self._collect(0)
+            self._session.parameters.collect_from(0)
             if not self._unscale(scale, found_inf):
                 return  # The mean has overflowed, so all skip the update.
         self._session.local_engine.deferred_update()

@@ -1,0 +1,37 @@
+"""Chooses the checkpoint from which a site's fit() resumes."""
+
+from pathlib import Path
+from typing import Any
+
+from starling import _warnings
+from starling._frameworks import _damaged_files
+
+
+def _readable_checkpoint(path: str | Path) -> str | Path | None:
+    """Returns `path`, or if that is unreadable, the latest readable checkpoint beside it."""
+    file = Path(path)
+    why = _damaged_files.why_unreadable(file) if file.is_file() else None
+    if why is None:
+        return path
+    kept = _damaged_files.set_aside(file.resolve())
+    others = [one for one in file.parent.glob("*.ckpt") if not _damaged_files.why_unreadable(one)]
+    usable = max(others, key=lambda one: one.stat().st_mtime, default=None)
+    outcome = f"resumes from {usable}" if usable else "starts without a checkpoint"
+    _warnings.warn(f"{why}, so this site {outcome}. The file is kept as {kept}")
+    return usable
+
+
+def skip_unreadable_checkpoint(trainer: Any) -> None:
+    """Applies to the trainer's next resume, unless the script has a file format of its own."""
+    strategy = trainer.strategy
+    connector = trainer._checkpoint_connector
+
+    def resume_start(path: str | Path | None = None, *arguments: Any, **options: Any) -> None:
+        del connector.resume_start
+        if path and type(strategy.checkpoint_io).__name__ == "TorchCheckpointIO":
+            path = strategy.broadcast(
+                _readable_checkpoint(path) if strategy.is_global_zero else None
+            )
+        connector.resume_start(path, *arguments, **options)
+
+    connector.resume_start = resume_start

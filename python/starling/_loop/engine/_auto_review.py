@@ -1,0 +1,92 @@
+"""Decides from the members' latest times whether method="auto" changes its choice.
+
+All members call this with the same numbers, and so decide alike.
+"""
+
+from typing import NamedTuple
+
+from starling import _engine
+from starling._loop.engine._auto_choice import Job
+from starling._loop.engine._auto_schedule import AutoSchedule
+from starling._loop.engine._auto_timing import WorkerTimes
+
+_CLEAR_GAIN = 1.04  # as a factor on the speed-up
+_LONGEST_CATCH_UP = 32  # steps; a longer time without mixing loses more than it saves
+NO_REPORT = 10 * (0.0,)  # TimingReport in optim/stream_control.h
+
+
+class TimingReport(NamedTuple):
+    """What a member attaches to a turn when its window is complete."""
+
+    times: WorkerTimes
+    evaluation_ms: float
+    lead_ms: float
+
+    def to_numbers(self) -> list[float]:
+        return [self.evaluation_ms, self.lead_ms, *self.times]
+
+    @classmethod
+    def of_members(cls, by_member: dict[int, list[float]]) -> dict[int, "TimingReport"]:
+        """Leaves out the members that have sent NO_REPORT."""
+        return {
+            member: cls(WorkerTimes(*times), evaluation_ms, lead_ms)
+            for member, (evaluation_ms, lead_ms, *times) in by_member.items()
+            if WorkerTimes(*times).step_ms > 0
+        }
+
+
+def times_of_sites(
+    reports: dict[int, TimingReport], schedule: AutoSchedule
+) -> dict[int, WorkerTimes]:
+    """Counts a lead that all sites see as latency, unless idle steps let them lead by turns."""
+    common_ms = (
+        0 if schedule.regular.trained_steps else min(one.lead_ms for one in reports.values())
+    )
+    return {
+        member: times._replace(
+            latency_ms=times.latency_ms + common_ms, exchange_ms=times.exchange_ms + common_ms
+        )
+        for member, (times, _, _) in reports.items()
+    }
+
+
+def times_in_one_job(reports: dict[int, TimingReport]) -> dict[int, WorkerTimes]:
+    """Takes the shortest exchange, because the others include a wait for the slowest worker."""
+    least_ms = min(one.times.exchange_ms for one in reports.values())
+    return {member: one.times._replace(exchange_ms=least_ms) for member, one in reports.items()}
+
+
+def better_choice(job: Job, schedule: AutoSchedule) -> _engine.IntervalChoice | None:
+    """Counts one review, and returns the choice to change to, if any."""
+    regular = schedule.regular
+    trained = [regular.trained_per_period(member) for member in schedule.members]
+    present = job.predict((regular.every_steps, regular.delay, trained))
+    best = job.choose()
+    shares = list(zip(trained, best.trained_steps, strict=True))
+    ends_idling = any(now < better == _engine.IDLE_PERIOD for now, better in shares)
+    if best.speedup < _CLEAR_GAIN * present.speedup and not ends_idling:
+        schedule.hysteresis.reset()
+        return None
+    slows_down = (
+        best.interval > present.interval
+        or (best.interval == present.interval and best.delay > present.delay)
+        or any(better < now for now, better in shares)
+    )
+    begins_idling = any(better < now == _engine.IDLE_PERIOD for now, better in shares)
+    return best if schedule.hysteresis.confirms(slows_down, best.interval, begins_idling) else None
+
+
+def catch_up_steps(reports: dict[int, TimingReport], schedule: AutoSchedule) -> int:
+    """Returns the steps for which the others would wait for the evaluations of sites that idle."""
+    slow = []
+    fast = []
+    for member, report in reports.items():
+        if schedule.regular.trained_per_period(member) < _engine.IDLE_PERIOD:
+            slow.append(report)
+        else:
+            fast.append(report)
+    if not slow or not fast:
+        return 0
+    longer_ms = max(one.evaluation_ms for one in slow) - max(one.evaluation_ms for one in fast)
+    steps = round(longer_ms / max(one.times.step_ms for one in fast))
+    return min(steps, _LONGEST_CATCH_UP) if steps > 1 else 0
