@@ -9,9 +9,15 @@ two. The link has a round trip of 100 ms, and --links are the steps in which it 
 model. The clock runs from before the model is wrapped to the end of the final average.
 
 The speed-up is the time that one site needs for the same test loss, over the time taken. That site
-has all data. It trains for several lengths, each with its own schedule and the best of --rates, and
-the time is interpolated between them. Two sites use --rate. Runs that --results holds are not
-repeated, so name a new file after a change to Starling.
+has all data. It tries --rates at the shortest of --lengths, and trains the other lengths with the
+best rate, each with its own schedule. Its steps are interpolated between those. Two sites use the
+same rate. A shared machine's speed drifts, so one site's time per step is taken from each run of
+two: it is the processor time of the faster site's forward and backward passes, times the factor by
+which a whole plain step exceeds those. Runs that --results holds are not repeated, so name a new
+file after a change to Starling.
+
+With --pilots, a peer makes only the short run that finds how many steps fit into the time. Its
+speed-up is then bounded by taking each step of two sites for two steps of one.
 """
 
 import argparse
@@ -20,11 +26,11 @@ import itertools
 import json
 import math
 import os
-import statistics
 import tempfile
 import time
 from pathlib import Path
 
+from numpy.polynomial import Polynomial
 from torch.nn.utils import vector_to_parameters
 
 from tests.peers.payoff.arms import ARMS, DEFAULT_AUTO
@@ -45,7 +51,7 @@ from tests.peers.payoff.training import Task, configure_torch, evaluate
 
 _ARMS = {**ARMS, "auto": DEFAULT_AUTO}
 _ROUND_TRIP_SECONDS = 0.1
-_PILOT_STEPS = 40
+_PILOT_STEPS = 200
 
 
 class TwoCorpora(Task):
@@ -105,8 +111,10 @@ class Experiment:
         self._model_bytes = sum(tensor.nbytes for tensor in self._task.net().parameters())
         lines = args.results.read_text().splitlines() if args.results.exists() else []
         self._results = {tuple(row["run"]): row for row in map(json.loads, lines)}
-        self.step_seconds = self._measure_step()
-        self.steps = round(60 * args.minutes / self.step_seconds)
+        if ("step",) not in self._results:
+            self._measure_step()
+        self.step_seconds = self._results["step",]["seconds"]
+        self.steps = args.steps or round(60 * args.minutes / self.step_seconds)
 
     def _record(self, run, **figures):
         self._results[run] = {"run": run, **figures}
@@ -123,53 +131,65 @@ class Experiment:
         return evaluate(self._task, net)
 
     def _measure_step(self):
-        run = ("step",)
-        if run not in self._results:
-            plans = [self._plan(_PILOT_STEPS, self._args.rate, 1) for _ in range(2)]
-            ends = run_side_by_side(ARMS["alone"], plans, 1).traces[0].step_ends.values()
-            seconds = statistics.median(b - a for a, b in itertools.pairwise(ends))
-            self._record(run, seconds=seconds)
-        return self._results[run]["seconds"]
+        """Keeps both cores busy, as two sites do."""
+        plans = [self._plan(_PILOT_STEPS, self._args.rates[0], 1) for _ in range(2)]
+        traces = run_side_by_side(ARMS["alone"], plans, 1).traces
+        seconds = sum(trace.processor_seconds for trace in traces)
+        over_passes = seconds / sum(trace.passes_seconds for trace in traces)
+        self._record(("step",), seconds=seconds / (2 * _PILOT_STEPS), over_passes=over_passes)
 
-    def alone(self):
-        """Returns the seconds and the loss of one site, for each length with its best rate."""
-        args = self._args
-        by_length = [
-            [("alone", round(length * self.steps), lr, args.seed) for lr in args.rates]
-            for length in sorted(args.lengths)
+    def _train_alone(self, lengths, rates):
+        runs = [
+            ("alone", length, lr, self._args.seed)
+            for length, lr in itertools.product(lengths, rates)
         ]
-        missing = [run for runs in by_length for run in runs if run not in self._results]
+        missing = [run for run in runs if run not in self._results]
         for first in range(0, len(missing), 2):
             pair = missing[first : first + 2]
             plans = [self._plan(steps, lr, 1) for _, steps, lr, _ in pair]
             traces = run_side_by_side(ARMS["alone"], plans, 1).traces
-            for run, trace in zip(pair, traces, strict=True):
-                self._record(run, seconds=trace.end, loss=self._loss(trace))
-        rows = ([self._results[run] for run in runs] for runs in by_length)
-        return [min(of_length, key=lambda row: row["loss"]) for of_length in rows]
+            for run, plan, trace in zip(pair, plans, traces, strict=True):
+                self._record(run, steps=plan.steps, lr=plan.lr, loss=self._loss(trace))
+        return [self._results[run] for run in runs]
 
-    def two_sites(self, name, corpora, link_steps):
+    def alone(self):
+        """Returns the steps, the rate and the loss of one site, for each length."""
+        shortest, *longer = sorted(self._args.lengths)
+        best = min(self._train_alone([shortest], self._args.rates), key=lambda row: row["loss"])
+        return [best, *self._train_alone(longer, [best["lr"]])]
+
+    def _train_pair(self, arm, steps, corpora, link_steps, lr):
+        plan = self._plan(steps, lr, 2, has_all_sources=corpora == "same")
+        rate = self._model_bytes / (link_steps * self.step_seconds)
+        return run_side_by_side(arm, [plan, plan], rate)
+
+    def steps_in_time(self, name, link_steps, lr):
+        """Returns how many steps of a peer fit into --minutes."""
+        run = "pilot", name, link_steps, self.steps
+        if run not in self._results:
+            arm = _ARMS[name]
+            pilot = self._train_pair(arm, whole_periods(arm, 20), "same", link_steps, lr)
+            self._record(run, steps=calibrate(arm, pilot, 60 * self._args.minutes))
+        return self._results[run]["steps"]
+
+    def two_sites(self, name, corpora, link_steps, lr):
         args = self._args
-        run = name, corpora, link_steps, self.steps, args.rate, args.seed
+        run = name, corpora, link_steps, self.steps, lr, args.seed
         if run in self._results:
             return self._results[run]
         arm = _ARMS[name]
 
-        def train(steps):
-            plan = self._plan(steps, args.rate, 2, has_all_sources=corpora == "same")
-            rate = self._model_bytes / (link_steps * self.step_seconds)
-            return run_side_by_side(arm, [plan, plan], rate)
-
-        steps = self.steps
-        if not arm.uses_starling:  # It gets as many steps as fit into the same time.
-            steps = calibrate(arm, train(whole_periods(arm, 10)), 60 * args.minutes)
-        outcome = train(steps)
+        steps = self.steps if arm.uses_starling else self.steps_in_time(name, link_steps, lr)
+        outcome = self._train_pair(arm, steps, corpora, link_steps, lr)
         ends = outcome.traces[0].step_ends
+        passes_seconds = min(one.passes_seconds / len(one.step_ends) for one in outcome.traces)
         self._record(
             run,
             seconds=outcome.seconds,
             loss=self._loss(outcome.traces[0]),
             steps=steps,
+            step_seconds_alone=passes_seconds * self._results["step",]["over_passes"],
+            trained_steps=[len(trace.step_ends) for trace in outcome.traces],
             start_seconds=ends[min(ends)],
             average_seconds=outcome.traces[0].end - ends[max(ends)],
             messages=[line for line in outcome.log.splitlines() if "starling:" in line],
@@ -178,15 +198,16 @@ class Experiment:
 
 
 def describe_speedup(alone, result):
-    """Interpolates the logarithm of one site's time, linearly in the loss."""
-    for shorter, longer in itertools.pairwise(alone):
-        if longer["loss"] <= result["loss"] <= shorter["loss"]:
-            share = (shorter["loss"] - result["loss"]) / (shorter["loss"] - longer["loss"])
-            seconds = shorter["seconds"] * math.pow(longer["seconds"] / shorter["seconds"], share)
-            return f"{seconds / result['seconds']:.2f}"
+    """Interpolates the logarithm of one site's steps by a polynomial in the loss."""
+    steps_in_same_time = result["seconds"] / result["step_seconds_alone"]
+    if alone[-1]["loss"] <= result["loss"] <= alone[0]["loss"]:
+        losses = [row["loss"] for row in alone]
+        log_steps = [math.log(row["steps"]) for row in alone]
+        curve = Polynomial.fit(losses, log_steps, min(len(alone) - 1, 2))
+        return f"{math.exp(curve(result['loss'])) / steps_in_same_time:.2f}"
     if result["loss"] < alone[-1]["loss"]:
-        return f"above {alone[-1]['seconds'] / result['seconds']:.2f}"
-    return f"below {alone[0]['seconds'] / result['seconds']:.2f}"
+        return f"above {alone[-1]['steps'] / steps_in_same_time:.2f}"
+    return f"below {alone[0]['steps'] / steps_in_same_time:.2f}"
 
 
 def parse_arguments():
@@ -200,9 +221,10 @@ def parse_arguments():
     add("--corpora", nargs="+", choices=["same", "different"], default=["same", "different"])
     add("--links", nargs="+", type=int, default=[21, 336])
     add("--minutes", type=float, default=10)
-    add("--lengths", nargs="*", type=float, default=[1, 1.4, 2], help="of one site, in those")
-    add("--rates", nargs="+", type=float, default=[1e-3, 2e-3], help="that one site tries")
-    add("--rate", type=float, default=2e-3, help="of two sites")
+    add("--lengths", nargs="+", type=int, default=[2956, 9606, 14778], help="one site's steps")
+    add("--rates", nargs="+", type=float, default=[2.5e-4, 5e-4, 1e-3], help="of one site")
+    add("--steps", type=int, help="of auto, in place of those that one site makes in --minutes")
+    add("--pilots", action="store_true")
     add("--seed", type=int, default=1)
     add("--results", type=Path, default="real_run.jsonl")
     return parser.parse_args()
@@ -217,11 +239,15 @@ def main():
     print(f"A step takes {experiment.step_seconds:.3f} s.", flush=True)
     alone = experiment.alone()
     for row in alone:
-        _, steps, lr, _ = row["run"]
-        print(f"alone, {steps} steps at {lr:g}: {row['seconds']:.0f} s, loss {row['loss']:.4f}")
+        print(f"alone, {row['steps']} steps at {row['lr']:g}: loss {row['loss']:.4f}", flush=True)
     for name, corpora, link in itertools.product(args.arms, args.corpora, args.links):
-        result = experiment.two_sites(name, corpora, link)
-        speedup = describe_speedup(alone, result) if alone else "unknown"
+        if args.pilots and not _ARMS[name].uses_starling:
+            steps = experiment.steps_in_time(name, link, alone[0]["lr"])
+            bound = 2 * steps * experiment.step_seconds / (60 * args.minutes)
+            print(f"{name}, a link of {link} steps: {steps} steps, speed-up at most {bound:.2f}")
+            continue
+        result = experiment.two_sites(name, corpora, link, alone[0]["lr"])
+        speedup = describe_speedup(alone, result)
         print(
             f"{name}, {corpora} corpora, a link of {link} steps: {result['steps']} steps in "
             f"{result['seconds']:.0f} s, loss {result['loss']:.4f}, speed-up {speedup}",

@@ -36,6 +36,7 @@ class Trace:
     snapshots: dict[float, torch.Tensor] = dataclasses.field(default_factory=dict)
     end: float = 0
     processor_seconds: float = 0
+    passes_seconds: float = 0  # the processor time of the forward and backward passes
 
 
 class TimedTraining:
@@ -77,10 +78,12 @@ class TimedTraining:
                 self._start_clock()
             optimizer.param_groups[0]["lr"] = plan.lr * task.schedule((step + 0.5) / plan.steps)
             rows = indices[step]
+            before_passes = time.thread_time()
             loss = task.loss(model(inputs[rows]), targets[rows])
             self._gpu.compute(1 - hidden_steps)
             before_backward = blocked_seconds()
             loss.backward()
+            self._trace.passes_seconds += time.thread_time() - before_passes
             if overlaps_backward and plan.step_seconds:
                 waited = blocked_seconds() - before_backward
                 hidden_steps = min(waited / plan.step_seconds, _BACKWARD_SHARE)

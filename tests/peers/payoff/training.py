@@ -82,6 +82,11 @@ def train(
     if not method:
         return net, 0
     sent = model.bytes_sent
+    if rejections := model.metrics().get(f"rejections/{model.worker}"):
+        print(
+            f"worker {model.worker} of {type(task).__name__} was rejected {rejections} times",
+            flush=True,
+        )
     model.average()
     model.close()
     return net, sent
