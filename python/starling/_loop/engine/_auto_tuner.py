@@ -75,7 +75,7 @@ class AutoTuner:
             self.schedule.after_evaluation()
 
     def note_exact_average(self, step: int) -> None:
-        """Keeps a loop that averages in the iteration `step` from beginning to idle in such."""
+        """Rules out idle steps if a slow site could miss the iteration `step`."""
         self._needs_every_step |= (step + 1) % _engine.IDLE_PERIOD > 1
 
     def _sites_that_never_idle(self) -> list[int]:
@@ -172,9 +172,8 @@ class AutoTuner:
         schedule = self.schedule
         if not self._adapts or schedule.measures_from is not None or len(schedule.members) < 2:
             return False
-        if (
-            step + 1
-        ) // _STEPS_BETWEEN_REPORTS == schedule.interval_begin // _STEPS_BETWEEN_REPORTS:
+        period_of_last_turn = schedule.interval_begin // _STEPS_BETWEEN_REPORTS
+        if (step + 1) // _STEPS_BETWEEN_REPORTS == period_of_last_turn:
             return False
         is_complete = self._window.is_complete(schedule.regular.every_steps)
         return self._session.sum_in_worker(not is_complete) == 0
