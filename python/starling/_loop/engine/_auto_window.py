@@ -3,6 +3,8 @@
 import collections
 import contextlib
 import dataclasses
+import itertools
+import statistics
 import time
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -17,6 +19,7 @@ _FEWEST_STEPS = 8
 _FEWEST_TRAINED_STEPS = 4
 _FEWEST_TURNS = 2
 
+_MOST_KEPT_TURNS = 256
 _NOTABLE_WAIT = 0.1  # as a share of the steps that hide an exchange
 
 
@@ -64,6 +67,7 @@ class TimingWindow:
         self._earlier_exchanges = self._exchange_seconds()
         self._steps = 0
         self._turns = 0
+        self._work_at_turns = collections.deque([_totals.work_seconds], maxlen=_MOST_KEPT_TURNS)
         self._trained_steps = 0
         self._training_seconds = 0.0
 
@@ -107,7 +111,9 @@ class TimingWindow:
         _totals.work_seconds += work
         _totals.waiting_seconds += time.perf_counter() - begin - work
         _totals.bytes_sent += session.bytes_sent - earlier_bytes
-        self._turns += mixes
+        if mixes:
+            self._turns += 1
+            self._work_at_turns.append(_totals.work_seconds)
         self._last_end = self._script_seconds()
 
     def _add_step(self, seconds: float, has_trained: bool) -> None:
@@ -137,7 +143,8 @@ class TimingWindow:
         turns = choice.turns(self._session.facts.fragments)
         intervals = self._turns / turns
         step_ms = 1e3 * self._step_seconds
-        work_ms = 1e3 * max(0, _totals.work_seconds - self._earlier_totals.work_seconds)
+        # A busy machine stretches some turns, which a longer interval would not cure.
+        work_ms = 1e3 * statistics.median(b - a for a, b in itertools.pairwise(self._work_at_turns))
         if self._session.membership.agent:
             turn_ms = self._measured_turn_ms(schedule.latency_ms)
         else:
@@ -148,7 +155,7 @@ class TimingWindow:
         latency_ms = min(schedule.latency_ms, turn_ms)
         return WindowTimes(
             step_ms=step_ms,
-            compression_ms=work_ms / intervals,
+            compression_ms=turns * max(0, work_ms),
             latency_ms=latency_ms,
             exchange_ms=latency_ms + turns * (turn_ms - latency_ms),
             exchange_mb=(_totals.bytes_sent - self._earlier_totals.bytes_sent) / 1e6 / intervals,
