@@ -47,6 +47,7 @@ class Scenario(NamedTuple):
     rounds: int = 2
     step_seconds: float = 0.05
     window_seconds: float = 1
+    private_features: int = 0  # that only one lab's inputs have
 
     def bad_batches(self, site: int) -> dict[int, float]:
         """Returns the scale of the inputs by step."""
@@ -66,19 +67,21 @@ class Outcome(NamedTuple):
 class Model(torch.nn.Module):
     """A regression with noisy targets, whose batches follow from the site and the step."""
 
-    def __init__(self, site: int, bad_batches: dict[int, float]) -> None:
+    def __init__(self, scenario: Scenario, site: int, has_bad_batches: bool = True) -> None:
         super().__init__()
         torch.manual_seed(0)
         self.layer = torch.nn.Linear(_WIDTH, _WIDTH, bias=False)
         self.step = 0
         self._site = site
-        self._bad_batches = bad_batches
+        self._bad_batches = scenario.bad_batches(site) if has_bad_batches else {}
+        self._lacking = slice(site, 2 * scenario.private_features, 2)
 
     def forward(self, labels: object = None) -> dict[str, torch.Tensor]:
         if not self.training:
             return {"loss": self.test_loss()}
         generator = torch.Generator().manual_seed(2 * self.step + self._site)
         inputs, noise = torch.randn(2, _BATCH, _WIDTH, generator=generator)
+        inputs[:, self._lacking] = 0
         outputs = self.layer(self._bad_batches.get(self.step, 1) * inputs)
         return {"loss": (outputs - inputs @ _TRUTH.T - noise).square().mean()}
 
@@ -113,7 +116,7 @@ def _train_in_loop(net: Model, total: int, history: object = None) -> None:
 def _job(scenario: Scenario, site: int, folder: str) -> tuple[torch.Tensor, dict[str, Any]]:
     as_under_torchrun()
     _auto_window._SHORTEST_SECONDS = scenario.window_seconds
-    net = Model(site, scenario.bad_batches(site))
+    net = Model(scenario, site)
 
     def before_forward(*_: object) -> None:
         assert trainer.starling is not None
@@ -233,12 +236,12 @@ def run(scenario: Scenario) -> Outcome:
     workers.assert_same(weights, of_partner, 0)
 
     def replay() -> None:
-        net = Model(dist.get_rank(), scenario.bad_batches(dist.get_rank()))
+        net = Model(scenario, dist.get_rank())
         _train_in_loop(net, scenario.steps, history)
         workers.assert_same(net.layer.weight.detach(), weights, 0)
 
     workers.run(2, replay)
-    net = Model(0, {})
+    net = Model(scenario, 0, has_bad_batches=False)
     _train_in_loop(net, scenario.steps)
     loss_alone = net.test_loss().item()
     net.layer.weight.data = weights

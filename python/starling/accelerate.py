@@ -87,7 +87,7 @@ def _log_metrics_too(accelerator: "Accelerator", wrappers: list[DataParallel]) -
         own = TrainingHandle(wrappers[-1]).log_values() if wrappers else {}
         original_log({**own, **values}, *arguments, **options)
 
-    vars(accelerator).update(log=log)
+    accelerator.log = log
 
 
 def _check_wrapped(accelerator: "Accelerator", model: torch.nn.Module) -> None:

@@ -43,9 +43,7 @@ def times_of_sites(
         0 if schedule.regular.trained_steps else min(one.lead_ms for one in reports.values())
     )
     return {
-        member: times._replace(
-            latency_ms=times.latency_ms + common_ms, exchange_ms=times.exchange_ms + common_ms
-        )
+        member: times.with_link(times.latency_ms + common_ms, times.exchange_ms + common_ms)
         for member, (times, _, _) in reports.items()
     }
 
@@ -53,7 +51,10 @@ def times_of_sites(
 def times_in_one_job(reports: dict[int, TimingReport]) -> dict[int, WorkerTimes]:
     """Takes the shortest exchange, because the others include a wait for the slowest worker."""
     least_ms = min(one.times.exchange_ms for one in reports.values())
-    return {member: one.times._replace(exchange_ms=least_ms) for member, one in reports.items()}
+    return {
+        member: times.with_link(times.latency_ms, least_ms)
+        for member, (times, _, _) in reports.items()
+    }
 
 
 def better_choice(job: Job, schedule: AutoSchedule) -> _engine.IntervalChoice | None:

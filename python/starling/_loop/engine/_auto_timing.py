@@ -27,6 +27,12 @@ class WorkerTimes(NamedTuple):
     total_steps: float  # 0 if the run's length is unknown
     exchange_mb: float
 
+    def with_link(self, latency_ms: float, exchange_ms: float) -> "WorkerTimes":
+        own_work = self.step_ms, self.shortest_step_ms, self.compression_ms
+        return WorkerTimes(
+            *own_work, latency_ms, exchange_ms, self.may_idle, self.total_steps, self.exchange_mb
+        )
+
 
 class _Probe(NamedTuple):
     """The times of one exchange that the workers have begun together and waited for."""
@@ -173,7 +179,11 @@ class StepTimer:
         if self._schedule.measures_from is None:
             means = self._window.times(self._schedule)
             return WorkerTimes(
-                **means._asdict(),
+                step_ms=means.step_ms,
+                compression_ms=means.compression_ms,
+                latency_ms=means.latency_ms,
+                exchange_ms=means.exchange_ms,
+                exchange_mb=means.exchange_mb,
                 shortest_step_ms=means.step_ms,
                 may_idle=float(may_idle),
                 total_steps=total_steps,

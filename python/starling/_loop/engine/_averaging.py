@@ -94,9 +94,11 @@ def _barrier(
             else:
                 may_compress = sum_over_shards.total(not may_compress) == 0
             have_kept = sum_over_shards.total(not have_kept) == 0
-    return terms._replace(
+    return AverageTerms(
         are_equal=are_equal or facts.workers_are_equal,
         may_compress=may_compress and not may_be_equal,
+        screens=terms.screens,
+        is_outer_model_stale=terms.is_outer_model_stale,
         have_kept_average=have_kept,
     )
 
