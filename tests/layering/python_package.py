@@ -38,18 +38,11 @@ NOT_ATTRIBUTES = {"_native", "_BeforeForward", "_high", "_over_steps"}
 # The attributes that Starling adds to other objects begin with this.
 OUR_PREFIX = "_starling"
 # Fields of other libraries' objects that ours have too, and `w.x`, which `-=` changes in place.
-OF_OTHERS = {
-    "log",
-    "__reduce_ex__",
-    "no_sync",
-    "optimizer",
-    "require_backward_grad_sync",
-    "state",
-    "x",
-}
+OF_OTHERS = {"__reduce_ex__", "no_sync", "optimizer", "require_backward_grad_sync", "state", "x"}
 OF_OTHERS |= {"backward", "args", "timeout"}  # of an Accelerator, an exception and a barrier
 OF_OTHERS |= {"epoch", "run", "should_stop", "training_step"}  # of the frameworks' trainers
 OF_OTHERS |= {"save_checkpoint"}  # of Lightning's Trainer
+OF_OTHERS |= {"log"}  # of an Accelerator
 OF_OTHERS |= {"param_groups", "__getattr__", "owner"}  # of an optimizer, a module and a C array
 EMPTY_ITERABLES = {"()", "[]", "{}", "''", "set()", "range(0)"}
 ITERATION_WRAPPERS = {"enumerate", "list", "reversed", "sorted"}

@@ -1,6 +1,7 @@
 #include "optim/algorithms/diloco/spike_watch.h"
 
 #include <algorithm>
+#include <cmath>
 
 #include "core/buffer.h"
 
@@ -19,13 +20,21 @@ constexpr double kImplausibleGradientFactor = 100;  // beyond the unusual
 
 double Decayed(double value, double share) { return value * (1 - kDecayPerInterval * share); }
 
+// A norm's last bits depend on the device and the buckets, which the state's must not.
+double LeadingBitsOf(double norm) {
+  constexpr int kBits = 8;
+  int exponent = 0;
+  const double mantissa = std::frexp(norm, &exponent);
+  return std::ldexp(std::round(std::ldexp(mantissa, kBits)), exponent - kBits);
+}
+
 }  // namespace
 
 void SpikeWatch::RecentMaximum::Add(const GradedNorm& next, double share) {
   if (next.norm == 0) return;
   const bool is_unchecked = is_known() && next.grade == NormGrade::kUsual;
   const double norm = is_unchecked ? std::min(next.norm, kMostUncheckedGrowth * value) : next.norm;
-  value = std::max(Decayed(value, share), norm);
+  value = std::max(Decayed(value, share), LeadingBitsOf(norm));
   intervals += share;
 }
 
