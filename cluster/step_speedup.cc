@@ -14,8 +14,10 @@ struct SpeedupRow {
 };
 
 // The means over 2 to 8 workers on IID text, from tests/peers/payoff/regimes.py. The first row is
-// that of all-reduce.
-constexpr SpeedupRow kSpeedupTable[] = {{0.5, 0.92}, {2, 0.83}, {8, 0.8}, {32, 0.53}, {128, -0.29}};
+// that of all-reduce. The third is that of its largest model, since the tiny ones lose less to the
+// interval than real_run.py does.
+constexpr SpeedupRow kSpeedupTable[] = {
+    {0.5, 0.92}, {2, 0.83}, {8, 0.73}, {32, 0.53}, {128, -0.29}};
 constexpr double kTableSteps = 1024;
 
 // What counts is how many intervals a run has, as far as that was measured.
