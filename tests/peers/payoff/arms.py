@@ -63,7 +63,8 @@ def _with_auto(training: TimedTraining, recipe: str = "methods/low_bandwidth") -
 def _with_ddp(training: TimedTraining, powersgd_rank: int | None = None) -> None:
     os.environ["GLOO_SOCKET_IFNAME"] = INTERFACE
     dist.init_process_group("gloo", f"file://{Path.cwd()}/group", rank=training.site, world_size=2)
-    model = torch.nn.parallel.DistributedDataParallel(training.net)
+    # This makes one bucket. With two, PowerSGD's hook hangs on gloo.
+    model = torch.nn.parallel.DistributedDataParallel(training.net, bucket_cap_mb=1024)
     if powersgd_rank:
         # Error feedback and warm starts are on, and allow no earlier start.
         state = PowerSGDState(None, matrix_approximation_rank=powersgd_rank, start_powerSGD_iter=2)
@@ -72,7 +73,9 @@ def _with_ddp(training: TimedTraining, powersgd_rank: int | None = None) -> None
     training.loop(model, training.new_optimizer(), steps, overlaps_backward=True)
 
 
-def _with_torchft(training: TimedTraining, is_streaming: bool = False) -> None:
+def _with_torchft(
+    training: TimedTraining, is_streaming: bool = False, in_buckets: bool = False
+) -> None:
     """Has the settings of torchft's example train_diloco.py. Its last outer step ends the run."""
     os.environ["GLOO_SOCKET_IFNAME"] = INTERFACE
     os.environ["TORCHFT_USE_OTEL"] = "false"
@@ -123,6 +126,7 @@ def _with_torchft(training: TimedTraining, is_streaming: bool = False) -> None:
         outer,
         sync_every=_TORCHFT_INTERVAL,
         pin_memory=False,
+        use_bucketization=in_buckets,
         fragment_sync_delay=delay,
     ):
         training.loop(net, inner, range(training.plan.steps))
@@ -142,6 +146,13 @@ def _torchft(label: str, is_streaming: bool, step_cost: float) -> Arm:
 
 
 DEFAULT_AUTO = Arm("auto", "auto", partial(_with_auto, recipe="methods/slow_link"))
+# By default torchft all-reduces each tensor by itself, which is slow over a long round trip.
+BUCKETED_TORCHFT = Arm(
+    "torchft, Streaming DiLoCo in buckets",
+    "torchft",
+    partial(_with_torchft, is_streaming=True, in_buckets=True),
+    period=_TORCHFT_INTERVAL,
+)
 ARMS = {
     "alone": Arm("one site alone", "alone", _alone, slowness=(1,)),
     "auto": Arm("auto, equal sites", "auto", _with_auto, step_cost=1.1),

@@ -1,7 +1,7 @@
 """Measures the speed-up in wall time of two sites over one, with no cost left out.
 
     PYTHON -m tests.peers.payoff.real_run --data=DATA [--corpora same different] [--links 21 336]
-        [--arms auto powersgd2 torchft_streaming] [--minutes 10]
+        [--arms auto powersgd2 torchft_buckets] [--minutes 10]
 
 It needs root, iproute2 and two quiet cores. Each site has one core, and trains a GPT of 3.2 M
 parameters on Shakespeare and English captions. With different corpora, a site has only one of the
@@ -33,7 +33,7 @@ from pathlib import Path
 from numpy.polynomial import Polynomial
 from torch.nn.utils import vector_to_parameters
 
-from tests.peers.payoff.arms import ARMS, DEFAULT_AUTO
+from tests.peers.payoff.arms import ARMS, BUCKETED_TORCHFT, DEFAULT_AUTO
 from tests.peers.payoff.loss_over_time import Outcome, calibrate, whole_periods
 from tests.peers.payoff.models import LargerGpt
 from tests.peers.payoff.network import DistantNetwork
@@ -49,7 +49,7 @@ from tests.peers.payoff.tasks import (
 from tests.peers.payoff.timed_training import Plan, TimedTraining
 from tests.peers.payoff.training import Task, configure_torch, evaluate
 
-_ARMS = {**ARMS, "auto": DEFAULT_AUTO}
+_ARMS = {**ARMS, "auto": DEFAULT_AUTO, "torchft_buckets": BUCKETED_TORCHFT}
 _ROUND_TRIP_SECONDS = 0.1
 _PILOT_STEPS = 200
 
