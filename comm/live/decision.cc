@@ -316,7 +316,7 @@ class Decision {
   std::string Incompatibility(int site, int reference) const {
     const JobReport& own = job_reports_.at(site);
     const JobReport& of_reference = job_reports_.at(reference);
-    const std::string what = own.Disagreement(of_reference, rules_.descriptions);
+    const std::string what = own.Disagreement(of_reference, rules_);
     const std::string why = rules_.incompatibility && site != reference
                                 ? rules_.incompatibility(site, own.shards[0]->note(), reference,
                                                          of_reference.shards[0]->note())

@@ -39,8 +39,7 @@ bool JobReport::Equals(const JobReport& other,
   });
 }
 
-std::string JobReport::Disagreement(const JobReport& reference,
-                                    const std::map<std::string, std::string>& descriptions) const {
+std::string JobReport::Disagreement(const JobReport& reference, const ChangeRules& rules) const {
   if (shards[0]->greets() != reference.shards[0]->greets()) return "the version of Starling";
   if (NeedsLanesOf(reference)) return "";
   // All are listed, because one difference may merely follow from another.
@@ -49,8 +48,9 @@ std::string JobReport::Disagreement(const JobReport& reference,
     for (const auto& [what, value] : one.agreement()) {
       const auto found = other.agreement().find(what);
       if (found != other.agreement().end() && found->second == value) continue;
-      const auto description = descriptions.find(what);
-      all.insert(description == descriptions.end() ? what : description->second);
+      if (rules.waived_terms.count(what) > 0) continue;
+      const auto description = rules.descriptions.find(what);
+      all.insert(description == rules.descriptions.end() ? what : description->second);
     }
   };
   for (size_t shard = 0; shard < std::min(shards.size(), reference.shards.size()); ++shard) {
@@ -64,8 +64,9 @@ std::string JobReport::Disagreement(const JobReport& reference,
 bool JobReport::NeedsLanesOf(const JobReport& reference) const {
   const live::Lanes& own = shards[0]->lanes();
   const live::Lanes& of_reference = reference.shards[0]->lanes();
-  return !own.settings().empty() && own.settings() == of_reference.settings() &&
-         own.count() != of_reference.count();
+  const bool fits = own.settings() == of_reference.settings() ||
+                    absl::c_linear_search(own.equivalent_settings(), of_reference.settings());
+  return !own.settings().empty() && fits && own.count() != of_reference.count();
 }
 
 bool JobReport::HasPendingProbe(const JobReport& other) const {

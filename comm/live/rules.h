@@ -76,6 +76,10 @@ struct ChangeRules {
   // The words for a key of live::Report::agreement in a refusal, where those are not the key
   // itself.
   std::map<std::string, std::string> descriptions = {};
+
+  // The keys of live::Report::agreement that have no effect between sites under this method. They
+  // are still reported, because sites of earlier releases compare all.
+  std::set<std::string> waived_terms = {};
 };
 
 // Returns ChangeRules::awaits_absent_sites for a run across sites, also one with fixed members.

@@ -71,7 +71,6 @@ def main() -> None:
         enable_jit_checkpoint=True,
         use_cpu=on_cpu,
         ddp_backend="gloo" if on_cpu else "nccl",
-        ddp_find_unused_parameters=False,
         disable_tqdm=True,
         report_to=[],
     )

@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <tuple>
 #include <utility>
@@ -154,10 +155,14 @@ std::unique_ptr<LoopMembers> OpenSite(const std::shared_ptr<LoopPlan>& plan, int
   request.program = given["program"].cast<std::vector<std::string>>();
   request.agreement = given["agreement"].cast<std::map<std::string, std::string>>();
   request.descriptions = given["descriptions"].cast<std::map<std::string, std::string>>();
+  request.waived_terms = given["waived_terms"].cast<std::set<std::string>>();
   request.details = given["details"].cast<std::vector<std::string>>();
   request.run_name = given["run_name"].cast<std::string>();
   request.lanes.set_count(given["lanes"].cast<int>());
   request.lanes.set_settings(given["settings"].cast<std::string>());
+  for (const py::handle digest : given["equivalent_settings"]) {
+    request.lanes.add_equivalent_settings(digest.cast<std::string>());
+  }
   const auto python = std::make_shared<PythonPreemptionHandler>(handler);
   request.notify = [python](const std::string& text) {
     python->Call([&](py::handle self) { self.attr("log")(text); }).IgnoreError();

@@ -75,6 +75,7 @@ absl::StatusOr<std::unique_ptr<LiveMembers>> OpenSiteMembers(const LoopPlan& pla
   if (settings.grace_seconds) options.grace = absl::Seconds(*settings.grace_seconds);
   options.gossips = plan.facts.needs_topology;
   options.rules.descriptions = std::move(request.descriptions);
+  options.rules.waived_terms = std::move(request.waived_terms);
   options.agreement = std::move(request.agreement);
   options.agreement["min_workers"] = absl::StrCat(settings.min_workers);
   options.agreement["workers, which with a topology is by default the number of sites"] =

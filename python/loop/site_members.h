@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -27,7 +28,9 @@ struct SiteRequest {
   // The fields and tensors behind `agreement`, in words, of which a refusal names one.
   std::vector<std::string> details;
 
-  std::map<std::string, std::string> descriptions;  // as in ChangeRules
+  // As in ChangeRules.
+  std::map<std::string, std::string> descriptions;
+  std::set<std::string> waived_terms;
 
   // As in MembershipOptions.
   std::map<std::string, std::string> agreement;

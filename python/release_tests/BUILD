@@ -22,7 +22,9 @@ test_suite(
 )
 
 CHECKPOINTS = [
+    "checkpoints_by_name_test.py",
     "checkpoints_test.py",
+    "first_step_test.py",
     "stored_states_test.py",
 ]
 
@@ -37,9 +39,12 @@ FRAMEWORKS = [
 FRAMEWORK_SITES = [
     "callbacks_test.py",
     "combinations_test.py",
+    "framework_defaults_test.py",
     "framework_labs_test.py",
     "framework_sites_test.py",
+    "moves_test.py",
     "sharded_frameworks_test.py",
+    "split_epochs_test.py",
     "three_weeks_test.py",
     "unattended_frameworks_test.py",
 ]
@@ -69,6 +74,7 @@ SITES = [
     "auto_sites_test.py",
     "lanes_test.py",
     "rejections_test.py",
+    "several_optimizers_test.py",
     "sync_seconds_test.py",
     "site_checks_test.py",
     "site_forks_test.py",

@@ -288,8 +288,8 @@ class DistributedCheckpointTest(unittest.TestCase):
         model = net()
         loop = wrap("DataParallel", model, adamw(model), "diloco")
         train(*loop[:2], range(4))
-        with self.assertRaisesRegex(starling.ConfigError, "flatten_optimizer_state_dict"):
-            state_of(loop, flatten_optimizer_state_dict=True)
+        with told("flatten_optimizer_state_dict would lose"):
+            state_of(loop, flatten_optimizer_state_dict=True, cpu_offload=True)
         dcp.save(state := {"optimizer": loop.optimizer.state_dict()}, checkpoint_id="direct")
         dcp.load(state, checkpoint_id="direct")
         with told("through get_state_dict()"):

@@ -128,7 +128,6 @@ class Job:
             seed=0,
             use_cpu=True,
             ddp_backend="gloo",
-            ddp_find_unused_parameters=False,
             disable_tqdm=True,
             **settings,
         )

@@ -27,7 +27,7 @@ from transformers.trainer_jit_checkpoint import CheckpointManager
 def arguments(folder, **settings):
     as_under_torchrun()
     settings |= {"use_cpu": True, "ddp_backend": "gloo", "disable_tqdm": True}
-    return transformers.TrainingArguments(folder, ddp_find_unused_parameters=False, **settings)
+    return transformers.TrainingArguments(folder, **settings)
 
 
 def with_adapter(run, site, vocabulary="abcdef", alpha=8, shift=0.0, steps=4, **options):

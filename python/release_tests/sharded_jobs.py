@@ -133,7 +133,6 @@ class ShardedJob:
             parallelism_config=self._parallelism(),
             use_cpu=not are_on_gpus(),
             ddp_backend=dist.get_backend(),
-            ddp_find_unused_parameters=False,
             dataloader_pin_memory=False,
             disable_tqdm=True,
             **settings,

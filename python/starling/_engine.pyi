@@ -195,7 +195,9 @@ def open_site(
     run_name: str,
     agreement: dict[str, str],
     descriptions: dict[str, str],
+    waived_terms: set[str],
     settings: str,
+    equivalent_settings: list[str],
     lanes: int,
 ) -> LoopMembers: ...
 def replay(plan: LoopPlan, rank: int, shard: int, transport: Transport) -> LoopMembers: ...

@@ -45,6 +45,7 @@ ALL_GATHER_INTO_TENSOR = "_allgather_base"  # a method of ProcessGroup
 
 _CHECKPOINT = "torch.distributed.checkpoint"
 _JOIN_PLANS = "create_default_global_save_plan"
+_COLLECT_STATES = "_stateful_to_state_dict"
 _DDP = "torch.nn.parallel.distributed:DistributedDataParallel"
 _ACTIVATION_WRAPPER = (
     "torch.distributed.algorithms._checkpoint.checkpoint_wrapper:ActivationWrapper"
@@ -84,6 +85,7 @@ _NEEDS = [
     (f"{_CHECKPOINT}:DefaultSavePlanner.set_up_planner", "mappings state_dict", _FAILS),
     (f"{_CHECKPOINT}.default_planner:", _JOIN_PLANS, "checkpoints hold some moments twice"),
     (f"{_CHECKPOINT}:load", "_load_state_dict", "saving copies the optimizer's state"),
+    (f"{_CHECKPOINT}.state_dict_saver:", _COLLECT_STATES, "a checkpoint by name is far larger"),
     (f"{_CHECKPOINT}.state_dict:", "_init_optim_state _load_optim_state_dict", _MISPLACES),
     (f"{_CHECKPOINT}.state_dict:_get_optim_state_dict", "info", _MISPLACES),
     ("torch.nn:Module", "_buffers _non_persistent_buffers_set _forward_pre_hooks", _FAILS),
@@ -521,6 +523,26 @@ def state_dict_options() -> tuple[bool, bool]:
     options = frame.f_locals.get("info") if frame else None
     is_for_all = getattr(options, "full_state_dict", False) or _caller("_load_optim_state_dict")
     return getattr(options, "flatten_optimizer_state_dict", False), bool(is_for_all)
+
+
+def copies_state_dict() -> bool:
+    """Returns whether get_state_dict() will copy each entry of the state that it asks for."""
+    frame = _caller("_get_optim_state_dict")
+    options = frame.f_locals.get("info") if frame else None
+    return any(getattr(options, name, False) for name in ("cpu_offload", "full_state_dict"))
+
+
+def edit_saved_states(edit: Callable[[dict[str, Any]], dict[str, Any]]) -> None:
+    """Makes later saves store what `edit` returns, if their package is imported."""
+    module = sys.modules.get(f"{_CHECKPOINT}.state_dict_saver")
+    if hasattr(module, _COLLECT_STATES):
+        _patch_saver(module, edit)
+
+
+@functools.cache
+def _patch_saver(module: object, edit: Callable[[dict[str, Any]], dict[str, Any]]) -> None:
+    collect = getattr(module, _COLLECT_STATES)
+    setattr(module, _COLLECT_STATES, lambda state_dict: edit(collect(state_dict)))
 
 
 def before_load_plans(

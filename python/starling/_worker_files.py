@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import torch
 
 from starling import _warnings
-from starling._loop._handle import replica_parts, restore_replica_parts
+from starling._loop._handle import has_outdated_record, replica_parts, restore_replica_parts
 from starling._loop._handle import steps_in as steps_in
 
 if TYPE_CHECKING:
@@ -129,7 +129,7 @@ def load(
 ) -> dict[str, Any]:
     """Returns the checkpoint, with this worker's states in the place of rank 0's."""
     checkpoint = read(path)
-    if not steps_in(checkpoint):
+    if not steps_in(checkpoint) or has_outdated_record(checkpoint):
         return checkpoint
     candidates = [path]
     if os.path.islink(path):

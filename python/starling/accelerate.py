@@ -63,7 +63,7 @@ def _prepare_for_site(accelerator: "Accelerator", site: Site) -> None:
     original_prepare_scheduler = accelerator.prepare_scheduler
     seed = accelerator.dataloader_config.data_seed
     if seed is None:
-        seed = _worker_mesh.gather(torch.initial_seed, accelerator.device)[0]
+        seed = site.default_seed(_worker_mesh.gather(torch.initial_seed, accelerator.device)[0])
 
     def prepare_data_loader(*arguments: Any, **options: Any) -> Any:
         loader = original_prepare_loader(*arguments, **options)
@@ -148,6 +148,7 @@ def prepare(
         method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
         **options: Further arguments of `starling.DataParallel`, such as `set` and `site`. At a
             site, loaders that shuffle follow the site and the step, unless `own_sampler=True`.
+            `split_epochs` is as for `starling.hf.Trainer`.
     """
     _accelerate_fsdp.check(accelerator, is_site=options.get("site") is not None)
     is_sharded = _accelerate_fsdp.is_on(accelerator)

@@ -1,8 +1,6 @@
 """A strategy for Lightning Fabric, with one of Starling's methods in place of DDP."""
 
-import collections
 import contextlib
-import copy
 import functools
 import types
 from collections.abc import Callable, Iterator
@@ -12,7 +10,8 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch.utils.data import DataLoader
 
-from starling import _config, _nested, _torch_internals, _warnings, _worker_files
+from starling import _config, _torch_internals, _warnings, _worker_files
+from starling._frameworks._snapshot import snapshot
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
 from starling._sites import _loaders
@@ -34,25 +33,6 @@ _NEEDS = [
 ]
 
 
-def _copy_container(value: object) -> _nested.Container | None:
-    if type(value) is dict or type(value) is collections.OrderedDict or type(value) is list:
-        return copy.copy(value)  # This keeps a state_dict's attributes too.
-    return None
-
-
-def _snapshot(value: object) -> object:
-    """Copies the tensors in dicts and lists to the host. Tied ones stay tied."""
-    copies: dict[object, torch.Tensor] = {}
-
-    def to_host(leaf: Any) -> object:
-        if type(leaf) not in (torch.Tensor, torch.nn.Parameter) or leaf.layout != torch.strided:
-            return leaf
-        key = leaf.device, leaf.data_ptr(), leaf.dtype, leaf.shape, leaf.stride()
-        return copies.setdefault(key, leaf.detach().to("cpu", copy=True))
-
-    return _nested.map_leaves(value, to_host, _copy_container)
-
-
 class Strategy(DDPStrategy):
     """Takes the place of Fabric's `strategy="ddp"`.
 
@@ -66,7 +46,7 @@ class Strategy(DDPStrategy):
         batches_per_step: With `site`, how many batches the script accumulates in each step.
         **options: Those of Fabric's DDPStrategy and of `starling.DataParallel`, such as `set` and
             `site`. At a site, loaders that shuffle follow the site and the step, unless
-            `own_sampler=True`.
+            `own_sampler=True`. `split_epochs` is as for `starling.hf.Trainer`.
     """
 
     checkpoint_io: Any
@@ -109,16 +89,16 @@ class Strategy(DDPStrategy):
 
     def process_dataloader(self, dataloader: DataLoader[Any]) -> DataLoader[Any]:
         if self._site:
-            if not self._site.examples_per_step:  # Scripts set up their training loader first.
-                examples = _loaders.batch_size_of(dataloader) * self._batches_per_step
-                self._site.set_examples_per_step(examples)
+            given = dataloader
             dataloader = _loaders.for_script(
                 dataloader,
                 self._site,
-                torch.initial_seed(),
+                self._site.default_seed(torch.initial_seed()),
                 self._batches_per_step,
                 epoch_ends_step=False,
             )
+            if dataloader is given:
+                dataloader = _loaders.weighing(dataloader, self._site, self._batches_per_step)
             if self._site.step == 0:
                 self._unchecked_loaders.append(dataloader)
         return dataloader
@@ -147,7 +127,7 @@ class Strategy(DDPStrategy):
             if self.is_global_zero:
                 for key, value in state.items():
                     if not _worker_files.steps_in(value):
-                        state[key] = _snapshot(value)
+                        state[key] = snapshot(value)
         if self.is_global_zero:
             self.checkpoint_io.save_checkpoint(state, path, storage_options)
         _worker_files.save(self.checkpoint_io, state, path, self.global_rank, storage_options)

@@ -3,7 +3,7 @@
 import contextlib
 import functools
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import torch
@@ -17,7 +17,7 @@ from starling._frameworks import _accelerate_fsdp, _hf_checkpoints
 from starling._frameworks._accelerator import averaged_for, in_place_of_ddp, warn_if_dispatched
 from starling._frameworks._callback_edits import CallbackEdits
 from starling._frameworks._hf_checkpoint_choice import CheckpointChoice
-from starling._frameworks._hf_site_loop import LAUNCH_ADVICE, NO_FOLDER, SiteLoop
+from starling._frameworks._hf_site_loop import LAUNCH_ADVICE, NO_FOLDER, TrainerSiteLoop
 from starling._frameworks._shard_files import ShardFiles, plain_optimizers
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle, declare_timeout, unwrapped_optimizer
@@ -186,8 +186,12 @@ class Trainer(transformers.Trainer):
         own_sampler: Keeps the Trainer's order of examples at a site, as for private data.
         equal_weights: With `site`, gives all sites the same weight in an outer step. By default
             they weigh by their examples, unless the script calls `add_tokens`.
+        split_epochs: With `site`, makes an epoch one pass of all sites together over data that they
+            share, as under DDP. True suits sites with equally many examples per step. Otherwise
+            list those in the sites' order, such as `[64, 32]`.
         idle_steps: With `site` and `method="auto"`, lets this site skip the forward and backward
-            passes of some steps if it is slower than the others. The default is `not own_sampler`.
+            passes of some steps if it is slower than the others.
+            It is on by default, except with `own_sampler` or `split_epochs`.
         steps_per_epoch: With `site`, the length of an epoch, for sites whose own would differ.
         own_metrics: With `site`, leaves early stopping and the best model to each site.
         seek_streams: With `site`, makes a joiner read a stream up to the run's step, while the
@@ -203,7 +207,7 @@ class Trainer(transformers.Trainer):
     model: torch.nn.Module
     optimizer: Any
     starling: Optimizer | DataParallel | None = None
-    _site_loop: SiteLoop | None = None
+    _site_loop: TrainerSiteLoop | None = None
     _averages_tokens_in_worker = False
     _until_saved: contextlib.ExitStack | None = None  # It spans a checkpoint and its callbacks.
     _final_edits: CallbackEdits | None = None
@@ -221,6 +225,7 @@ class Trainer(transformers.Trainer):
         lanes: int | str | None = None,
         own_sampler: bool = False,
         steps_per_epoch: int | None = None,
+        split_epochs: bool | Sequence[int] | None = None,
         equal_weights: bool = False,
         idle_steps: bool | None = None,
         own_metrics: bool = False,
@@ -240,6 +245,7 @@ class Trainer(transformers.Trainer):
             "equal_weights": equal_weights,
             "idle_steps": idle_steps,
             "steps_per_epoch": steps_per_epoch,
+            "split_epochs": split_epochs,
             "own_metrics": own_metrics,
             "seek_streams": seek_streams,
             "check_base_model": check_base_model,
@@ -260,7 +266,7 @@ class Trainer(transformers.Trainer):
             _torch_internals.require(_SITE_NEEDS, _TESTED)
             _torch_internals.expect(_SITE_EXPECTS, _TESTED)
             refuse({"legacy": options.pop("legacy", False)})
-            self._site_loop = SiteLoop(self, site)
+            self._site_loop = TrainerSiteLoop(self, site)
             if checks_base_model:  # FSDP2 has not replaced the parameters yet.
                 model = self.accelerator.unwrap_model(self.model, keep_torch_compile=False)
                 site.set_unsaved_weights(_unsaved_weights(model))

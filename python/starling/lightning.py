@@ -35,10 +35,13 @@ _NEEDS = [
     (f"{_TRAINER}:Trainer.__init__", "_signal_connector", _UNSYNCED_SIGNAL),
     (_CONNECTOR, "_sigterm_notifier_fn _slurm_sigusr_handler_fn", _UNSYNCED_SIGNAL),
     (_LOOP, "advance", _UNSYNCED_SIGNAL),
+    (f"{_TRAINER}.callbacks:Timer", "_check_time_remaining", "max_time slows down local steps"),
+    (f"{_TRAINER}.callbacks:Timer.__init__", "_interval", "max_time slows down local steps"),
     (_DDP, "_setup_model", "plain DDP will refuse the method"),
     (f"{_DDP}.__init__", "_ddp_kwargs", "training will fail"),
 ]
 _SITE_NEEDS = [
+    (f"{_TRAINER}.plugins:Precision", "_after_closure", "site="),
     (_LOOP, "_broadcast_sigterm_tensor _should_accumulate _should_check_val_fx", "site="),
     (f"{_LOOP}.__init__", "_batches_that_stepped", "site="),
     (f"{_TRAINER}.loops.fit_loop:_FitLoop.__init__", "_data_fetcher", "site="),
@@ -96,8 +99,8 @@ class Strategy(MethodStrategy, pl.strategies.DDPStrategy):
     Args:
         method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
         **options: Those of Lightning's DDPStrategy and of `starling.DataParallel`, such as `set`.
-            `site`, `own_sampler`, `steps_per_epoch`, `equal_weights`, `idle_steps`, `own_metrics`
-            and `seek_streams` are as for `starling.hf.Trainer`.
+            `site`, `own_sampler`, `split_epochs`, `steps_per_epoch`, `equal_weights`, `idle_steps`,
+            `own_metrics` and `seek_streams` are as for `starling.hf.Trainer`.
     """
 
     def __init__(self, method: _config.Config, **options: Any) -> None:

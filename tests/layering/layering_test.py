@@ -48,6 +48,7 @@ class LayeringTest(unittest.TestCase):
 
     def test_adapters_use_only_the_loops_interface(self):
         self.check(python_package.reaches_past_the_handle(self.tree))
+        self.check(python_package.grown_handles(self.tree))
 
     def test_python_modules_and_classes_have_docstrings(self):
         self.check(python_package.missing_docstrings(self.tree))

@@ -29,8 +29,11 @@ LOOP_INTERFACE = [
     "_handle.py",
     "_optimizer.py",
     "_prediction.py",
+    "_site_handle.py",
     "_training_mixin.py",
 ]
+HANDLES = {"SiteHandle", "TrainingHandle"}
+MOST_MEMBERS_OF_HANDLE = 22
 # These private names are Python's own.
 NOT_OF_TORCH = {"_getframe", "_make"}
 # These words in strings name a folder, a class in old pickles, and the ends of a column and a file.
@@ -237,6 +240,17 @@ def reaches_past_the_handle(tree):
         for line, name in _foreign_names(module):
             if name in private:
                 problems.append(f"{path}:{line}: {name} is internal to the loop; {remedy}")
+    return problems
+
+
+def grown_handles(tree):
+    """A new need of an adapter usually fits behind a member that exists."""
+    problems = []
+    for path, node in _nodes(tree, ast.ClassDef):
+        methods = [one.name for one in node.body if isinstance(one, ast.FunctionDef)]
+        count = sum(not name.startswith("_") for name in methods)
+        if node.name in HANDLES and count > MOST_MEMBERS_OF_HANDLE:
+            problems.append(f"{path}: {node.name} has {count} public members; merge or remove some")
     return problems
 
 

@@ -1,10 +1,11 @@
-"""Warns of a script that makes the workers wait for each other in most steps.
+"""Warns of a script or a framework that makes the workers wait for each other in most steps.
 
 torch counts each group's collectives. Only while those counts move are the calls intercepted, for a
-few steps, to tell the script's own from those of a framework.
+few steps, to name the line or the option that causes them.
 """
 
 import itertools
+import types
 
 import torch.distributed as dist
 
@@ -25,6 +26,28 @@ _OPTIONS = {
     "log": "self.log(sync_dist=True) in a training step",
     "gather_all_tensors": "a metric's dist_sync_on_step=True, or its compute() in a step,",
 }
+_OPTIONS_BY_METHOD = {
+    "ModelCheckpoint.on_train_batch_end()": "ModelCheckpoint's train_time_interval",
+    "DataLoaderDispatcher.__iter__()": "dispatch_batches",
+}
+# The adapters warn of these before the first step.
+_KNOWN_TO_ADAPTERS = {"_fetch_batches", "_maybe_log_save_evaluate", "_track_num_input_tokens"}
+
+
+def _is_of_framework(frame: types.FrameType) -> bool:
+    return _warnings.package_of(frame) in _warnings.FRAMEWORKS
+
+
+def _describe_framework_call(frames: list[types.FrameType]) -> str:
+    """Names the innermost method that has asked a framework's utilities for a collective."""
+    for frame in frames:
+        function = frame.f_code.co_name
+        owner = frame.f_locals.get("self")
+        if owner is None or any(verb in function for verb in _ON_REQUEST):
+            continue
+        name = f"{type(owner).__name__}.{function}()"
+        return _OPTIONS_BY_METHOD.get(name, f"the collective in {name}")
+    return f"the collective in {frames[-1].f_code.co_name}()"
 
 
 def warn_of_option(option: str) -> None:
@@ -53,16 +76,17 @@ class ScriptCollectiveCheck:
     def _on_collective(self, group: "dist.ProcessGroup") -> None:
         if group not in self._groups:
             return
-        frames = itertools.takewhile(
-            lambda frame: _warnings.package_of(frame) in _warnings.FRAMEWORKS, _warnings.callers()
-        )
+        frames = [*itertools.takewhile(_is_of_framework, _warnings.callers())]
         functions = [frame.f_code.co_name for frame in frames]
         options = [_OPTIONS[name] for name in functions if name in _OPTIONS]
         if options:
             self._callers.add("option")
             self._option = options[0]
+        elif _KNOWN_TO_ADAPTERS.intersection(functions):
+            self._callers.add("known")
         elif functions and functions[-1] not in _ON_REQUEST:
-            self._callers.add("framework")
+            self._callers.add("option")
+            self._option = _describe_framework_call(frames)
         else:
             self._callers.add("script")
             self._line = _warnings.script_line()
@@ -90,7 +114,7 @@ class ScriptCollectiveCheck:
         self._watched_steps += 1
         if self._count != earlier:
             # A compiled graph makes its collectives without Python, so it leaves no caller.
-            if self._is_intercepting and callers != {"framework"}:
+            if self._is_intercepting and callers != {"known"}:
                 self._hits += 1
             self._set_intercepting(True)
         # The step that starts the interception cannot count as a hit.

@@ -1,5 +1,6 @@
 """The settings on which all workers must agree before they train together."""
 
+import dataclasses
 import enum
 from typing import NamedTuple
 
@@ -44,6 +45,11 @@ class Term(enum.Enum):
 
 DESCRIPTIONS = {
     Term.API: "whether they use starling.DataParallel or starling.Optimizer",
+    Term.SCHEDULE: (
+        "the number of steps, or those that evaluate or end an epoch (sites that differ in "
+        "processes, batches or data have unequal epochs: count in steps, or give all the same "
+        "steps_per_epoch=, or list each site's examples per step, as in split_epochs=[64, 32])"
+    ),
     Term.STAGE: "whether they are wrapping a model or making an optimizer's first step",
 }
 
@@ -69,10 +75,12 @@ class Property(NamedTuple):
     parts: tuple[Part, ...] = ()
 
 
-class FrameworkReport(NamedTuple):
+@dataclasses.dataclass(frozen=True)
+class FrameworkReport:
     """What a framework's adapter knows about its site."""
 
     properties: tuple[Property, ...] = ()
     # The framework saves a model without these weights, and their files supply them when it is
     # loaded. The names are without those of wrappers.
     unsaved_weights: frozenset[str] = frozenset()
+    epoch_split: str = ""  # how the sites divide an epoch, if they do

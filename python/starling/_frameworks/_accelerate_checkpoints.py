@@ -11,8 +11,9 @@ import torch
 from starling import _worker_files
 from starling._frameworks._accelerator import averaged_for
 from starling._frameworks._shard_files import ShardFiles, plain_optimizers
+from starling._frameworks._snapshot import snapshot
 from starling._loop._data_parallel import DataParallel
-from starling._loop._handle import TrainingHandle, unwrapped_optimizer
+from starling._loop._handle import TrainingHandle, has_outdated_record, unwrapped_optimizer
 from starling._sites._site import to_average_for_saving
 
 if TYPE_CHECKING:
@@ -31,6 +32,8 @@ def _load_worker_file(accelerator: "Accelerator", folder: str) -> None:
     if states is None:
         return
     rank0_states = _states_of_process_0(folder, len(accelerator._optimizers))
+    if has_outdated_record(rank0_states):  # A job without Starling has saved to this folder since.
+        return
     worker_steps = _worker_files.steps_in(states)
     rank0_steps = _worker_files.steps_in(rank0_states)
     if _worker_files.is_of_replica(states):
@@ -61,15 +64,11 @@ def checkpoint_each_worker(accelerator: "Accelerator", wrappers: list[DataParall
     def save(_: object, weights: list[dict[str, Any]], folder: str) -> None:
         if not have_worker_state():
             return
-        if save_stack is None:  # The call has not come through save_state below.
-            with averaged():
-                for state_dict in weights:  # They share the models' memory.
-                    # Tied weights share one copy, so that they stay tied.
-                    copies: dict[tuple[int, torch.Size], torch.Tensor] = {}
-                    for name, tensor in state_dict.items():
-                        key = tensor.data_ptr(), tensor.shape
-                        state_dict[name] = copies.setdefault(key, tensor.clone())
-        states = [optimizer.state_dict() for optimizer in accelerator._optimizers]
+        with contextlib.ExitStack() as stack:
+            if save_stack is None:  # The call has not come through save_state below.
+                stack.enter_context(averaged())
+                weights[:] = snapshot(weights)  # They share the models' memory.
+            states = [optimizer.state_dict() for optimizer in accelerator._optimizers]
         file = _worker_files.in_folder(folder, accelerator.process_index)
         content = _worker_files.of_replica(states) or states
         with contextlib.ExitStack() as hook_stack:

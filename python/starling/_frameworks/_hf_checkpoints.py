@@ -12,19 +12,11 @@ import transformers
 
 from starling import _warnings, _worker_files
 from starling._errors import ConfigError
-from starling._loop._handle import STATE_KEY
+from starling._loop._handle import without_record
 
 TRAINER_STATE = "trainer_state.json"  # The Trainer writes it last.
 _OPTIMIZER = "optimizer.pt"
 _SCHEDULER = "scheduler.pt"
-
-
-def _without_method(state: dict[str, Any]) -> dict[str, Any]:
-    plain = {key: value for key, value in state.items() if key != STATE_KEY}
-    if "param_groups" in plain:
-        groups = plain["param_groups"]
-        plain["param_groups"] = [{k: v for k, v in one.items() if k != STATE_KEY} for one in groups]
-    return plain
 
 
 def save(trainer: transformers.Trainer, optimizer: torch.optim.Optimizer, folder: str) -> None:
@@ -42,7 +34,7 @@ def save(trainer: transformers.Trainer, optimizer: torch.optim.Optimizer, folder
         content = {**replica, "first": first}
     with _worker_files.replacing(_worker_files.in_folder(folder, args.process_index), content):
         if args.should_save:
-            torch.save(_without_method(state), os.path.join(folder, _OPTIMIZER))
+            torch.save(without_record(state), os.path.join(folder, _OPTIMIZER))
             torch.save(scheduler, os.path.join(folder, _SCHEDULER))
 
 

@@ -8,7 +8,7 @@ import transformers
 from transformers import TrainerCallback, TrainerControl, TrainerState, TrainingArguments
 
 from starling import _warnings
-from starling._loop._handle import OptionalShare
+from starling._loop._site_handle import OptionalShare
 from starling._sites._model_selection import ModelSelection
 from starling._sites._site import Site
 

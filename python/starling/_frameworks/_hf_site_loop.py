@@ -10,7 +10,7 @@ import torch
 import transformers
 
 from starling._frameworks._hf_model_selection import TrainerModelSelection
-from starling._loop._handle import TrainingHandle, property_of_tokenizer
+from starling._loop._site_handle import property_of_tokenizer
 from starling._sites import _loaders
 from starling._sites._elastic_loop import ElasticLoop, refuse
 from starling._sites._site import Site
@@ -28,7 +28,7 @@ class _StepJumpError(Exception):
     """Raised to break out of the Trainer's epoch when the site must continue at another step."""
 
 
-class SiteLoop:
+class TrainerSiteLoop:
     """The Trainer's loop over epochs with site=, where a job may join a run at any step.
 
     It starts each epoch at the run's current step, as if the Trainer had resumed there.
@@ -102,14 +102,21 @@ class SiteLoop:
             return loss
 
         vars(self._trainer).update(training_step=training_step)
+        handler = self._trainer.callback_handler
+        for event in "on_substep_end", "on_pre_optimizer_step", "on_optimizer_step":
+            hook = getattr(handler, event)
+            setattr(handler, event, elastic_loop.unless_idle(hook, self._unchanged_control))
+
+    def _unchanged_control(self, *_: object, **__: object) -> transformers.TrainerControl:
+        return self._trainer.control
 
     def run(self, run_epoch: Callable[..., object], epoch_arguments: dict[str, Any]) -> None:
         trainer = self._trainer
         state = self._trainer.state
         cause = f"a model that Accelerate has not put into DDP: {LAUNCH_ADVICE}"
         refuse({cause: not self.site.model})
-        if self.site.model and trainer.accelerator.scaler is not None:  # It needs gradients.
-            TrainingHandle(self.site.model).forbid_idle_steps()
+        if trainer.accelerator.scaler is not None:  # It needs gradients.
+            self.site.handle.forbid_idle_steps()
         self._report_tokenizer()
         selection = TrainerModelSelection(trainer, self.site)
         self.elastic_loop = ElasticLoop(

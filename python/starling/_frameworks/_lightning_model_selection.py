@@ -8,7 +8,7 @@ from typing import Any, cast
 import torch
 
 from starling._frameworks._lightning_package import pl
-from starling._loop._handle import OptionalShare
+from starling._loop._site_handle import OptionalShare
 from starling._sites._model_selection import ModelSelection
 from starling._sites._site import Site
 

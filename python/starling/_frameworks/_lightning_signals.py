@@ -1,4 +1,4 @@
-"""Makes Lightning's workers act on a signal after the same step."""
+"""Makes Lightning's workers act on a signal or on max_time after the same step."""
 
 import signal
 from typing import TYPE_CHECKING, Any, cast
@@ -24,6 +24,7 @@ class DeferredSignalHandlers:
         self._epoch_loop = cast(Any, trainer.fit_loop.epoch_loop)
         self._requeue = self._connector._slurm_sigusr_handler_fn
         self._advance = self._epoch_loop.advance
+        self._timers: list[Any] = []
         self._received: set[str] = set()
         self._connector._sigterm_notifier_fn = lambda *_: self._received.add("terminate")
         self._connector._slurm_sigusr_handler_fn = lambda *_: self._received.add("requeue")
@@ -42,8 +43,24 @@ class DeferredSignalHandlers:
     def _before_batch(self) -> None:
         if self._epoch_loop.batch_progress.current.ready % self._trainer.accumulate_grad_batches:
             return
-        if self._model.should_stop(self.has_pending()):
+        if self._model.should_stop(self.has_pending() or self._is_time_up()):
             self.run_pending()
+            for timer in self._timers:
+                timer._check_time_remaining(self._trainer)
+
+    def take_over_timers(self) -> None:
+        """The timer of max_time would broadcast rank 0's decision after each batch."""
+        for timer in vars(self._trainer)["callbacks"]:
+            if type(timer) is not pl.callbacks.Timer or timer.time_remaining() is None:
+                continue
+            if timer._interval == "step" and hasattr(timer, "_check_time_remaining"):
+                vars(timer).update(on_train_batch_end=lambda *_, **__: None)
+                self._timers.append(timer)
+
+    def _is_time_up(self) -> bool:
+        if self._trainer.should_stop or not self._trainer.is_global_zero:
+            return False
+        return any(timer.time_remaining() <= 0 for timer in self._timers)
 
     def has_pending(self) -> bool:
         return bool(self._received)
@@ -62,6 +79,8 @@ class DeferredSignalHandlers:
         return requeues
 
     def close(self) -> None:
+        for timer in self._timers:
+            del timer.on_train_batch_end
         self._connector.received_sigterm |= "terminate" in self._received
         del self._connector._sigterm_notifier_fn
         del self._connector._slurm_sigusr_handler_fn

@@ -25,7 +25,7 @@ def _set_counts(tracker: object, completed: int, in_progress: bool = False) -> N
         setattr(tracker, name, started if name in ("ready", "started") else completed)
 
 
-class SiteLoop:
+class LightningSiteLoop:
     """A patch of Lightning's fit loop with site=, where a job may join a run at any step.
 
     Before each step it sets Lightning's progress counters to the run's current step.
@@ -67,7 +67,7 @@ class SiteLoop:
         batches, count = _loaders.for_trainer(
             loader,
             self._site,
-            torch.initial_seed(),
+            self._site.default_seed(torch.initial_seed()),
             self._batches_per_step,
             self._trainer.max_steps,
         )
@@ -112,6 +112,7 @@ class SiteLoop:
             self.elastic_loop = ElasticLoop(
                 self._site, step, total, self._schedule(), share, self._selection
             )
+            self._skip_gradient_hooks(self.elastic_loop)
             if step < total:
                 first = _loaders.first_batch(
                     step, self._batches_per_step, self._fit_loop.max_batches
@@ -123,6 +124,16 @@ class SiteLoop:
             self._epoch_loop.restarting = False
             self._set_progress(trainer.global_step, in_epoch=False)
         self._original_run()
+
+    def _skip_gradient_hooks(self, elastic_loop: ElasticLoop) -> None:
+        """Leaves out on_after_backward, on_before_optimizer_step and clipping in idle steps."""
+        plugin = self._trainer.precision_plugin
+        vars(plugin).update(
+            post_backward=elastic_loop.unless_idle(
+                plugin.post_backward, lambda loss, _: loss.detach()
+            ),
+            _after_closure=elastic_loop.unless_idle(plugin._after_closure, lambda *_: None),
+        )
 
     def _set_progress(self, step: int, in_epoch: bool) -> None:
         fit = self._fit_loop
@@ -186,6 +197,8 @@ class SiteLoop:
     def close(self) -> None:
         vars(self._fit_loop).pop("run", None)
         vars(self._epoch_loop).pop("advance", None)
+        for name in "post_backward", "_after_closure":
+            vars(self._trainer.precision_plugin).pop(name, None)
         for batches in self._batches:
             batches.close()
         if self.elastic_loop is not None:

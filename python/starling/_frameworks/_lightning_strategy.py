@@ -14,7 +14,8 @@ from starling._frameworks._lightning_checkpoint_choice import skip_unreadable_ch
 from starling._frameworks._lightning_moving_averages import MovingAverages
 from starling._frameworks._lightning_package import pl
 from starling._frameworks._lightning_signals import DeferredSignalHandlers
-from starling._frameworks._lightning_site_loop import SiteLoop
+from starling._frameworks._lightning_site_loop import LightningSiteLoop
+from starling._frameworks._snapshot import snapshot
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
 from starling._sites._site import Site
@@ -37,7 +38,7 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
         super().__init__(**options)
         self._site = site_of_job
         self.starling: DataParallel | None = None  # during fit()
-        self._site_loop: SiteLoop | None = None  # likewise
+        self._site_loop: LightningSiteLoop | None = None  # likewise
         self._last_outputs: dict[str, Any] = {"loss": torch.zeros(())}  # for idle steps
         self._in_validation = contextlib.ExitStack()
         self._logged_step = 0
@@ -60,7 +61,7 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
         if self._site:
             trainer = self._connected_module.trainer
             if trainer.state.fn == "fit":
-                self._site_loop = SiteLoop(trainer, self._site)
+                self._site_loop = LightningSiteLoop(trainer, self._site)
                 skip_unreadable_checkpoint(trainer)
 
     def _attach(self, trainer: "Trainer", model: DataParallel) -> None:
@@ -71,7 +72,7 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
         if self._site and self._site_loop:
             self._site.attach(model)
             if getattr(self.precision_plugin, "scaler", None) is not None:  # It needs gradients.
-                TrainingHandle(model).forbid_idle_steps()
+                self._site.handle.forbid_idle_steps()
             signals = DeferredSignalHandlers(trainer, model)
             self._in_fit.callback(signals.close)
             self._site_loop.patch_loops(signals)
@@ -82,7 +83,10 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
                 warn_of_option("sync_batchnorm=True")
             # If Lightning lacks one of _NEEDS, the user has been warned and its handlers stay.
             with contextlib.suppress(AttributeError):
-                self._in_fit.callback(DeferredSignalHandlers(trainer, model).close)
+                signals = DeferredSignalHandlers(trainer, model)
+                self._in_fit.callback(signals.close)
+                if not TrainingHandle(model).facts.workers_are_equal:
+                    signals.take_over_timers()
 
     def _average_around_hooks(self, trainer: Any) -> None:
         """Lightning calls its strategy only after the hooks that save or that end a run."""
@@ -99,7 +103,7 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
             self._in_fit.callback(delattr, trainer, "save_checkpoint")
         trainer.save_checkpoint = save_checkpoint
         first = pl.callbacks.LambdaCallback(
-            on_train_batch_end=self._log_metrics, on_train_end=self._before_final_hooks
+            on_train_batch_end=self._before_batch_end_hooks, on_train_end=self._before_final_hooks
         )
         trainer.callbacks.insert(0, first)
         self._in_fit.callback(trainer.callbacks.remove, first)
@@ -124,7 +128,12 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
         )
         return handle.average_of_step(evaluates, is_final)
 
-    def _log_metrics(self, trainer: "Trainer", *_: object) -> None:
+    def _before_batch_end_hooks(self, trainer: "Trainer", *_: object) -> None:
+        if self._site and self._site.handle.is_idle_step:
+            self._site.handle.fill_gradients()
+        self._log_metrics(trainer)
+
+    def _log_metrics(self, trainer: "Trainer") -> None:
         step = trainer.global_step
         period = vars(trainer)["log_every_n_steps"]
         if self.starling is None or step == self._logged_step or not period or step % period:
@@ -194,6 +203,4 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
 
     def lightning_module_state_dict(self) -> dict[str, Any]:
         with self._averaged():
-            state = super().lightning_module_state_dict()
-            state.update({k: v.clone() for k, v in state.items() if isinstance(v, torch.Tensor)})
-        return state
+            return cast(dict[str, Any], snapshot(super().lightning_module_state_dict()))

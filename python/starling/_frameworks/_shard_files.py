@@ -70,6 +70,15 @@ class ShardFiles:
                 return content, source == rank and content["shards"] == self._shards
         return None, False
 
+    def _is_of_other_model(self, content: dict[str, Any]) -> bool:
+        if math.isclose(content["model_checksum"], self._model_checksum(), abs_tol=1e-6):
+            return False
+        _warnings.warn(
+            f"{self._path_of(dist.get_rank())} was saved with another model than its checkpoint "
+            "holds, so it is ignored, and the method starts from the checkpoint's model"
+        )
+        return True
+
     def load(self, load_plain: Callable[[], object] | None = None) -> bool:
         """Restores the method's state, and returns whether the checkpoint has one.
 
@@ -77,23 +86,16 @@ class ShardFiles:
         broadcast them, so it runs only if a process lacks its own moments.
         """
         content, is_own = self._read()
+        is_stale = content is not None and is_own and self._is_of_other_model(content)
         has_moments = bool(content and is_own and content["has_moments"])
-        if load_plain is not None:
-            answers = [False] * dist.get_world_size()
-            dist.all_gather_object(answers, has_moments)
-            if not all(answers):
-                with plain_optimizers(self._optimizers):
-                    load_plain()
-        if content is None:
+        answers = [(False, False)] * dist.get_world_size()
+        dist.all_gather_object(answers, (is_stale, has_moments))
+        are_stale, have_moments = zip(*answers, strict=True)
+        if load_plain is not None and (any(are_stale) or not all(have_moments)):
+            with plain_optimizers(self._optimizers):
+                load_plain()
+        if content is None or any(are_stale):
             return False
-        if is_own and not math.isclose(
-            content["model_checksum"], self._model_checksum(), abs_tol=1e-6
-        ):
-            _warnings.warn(
-                f"{self._path_of(dist.get_rank())} was saved with another model than its "
-                "checkpoint holds, and training continues from the weights in that file. If it is "
-                "left from another save, remove the files of all processes"
-            )
         for optimizer, saved in zip(self._optimizers, content["optimizers"], strict=True):
             if not has_moments:
                 with as_plain_optimizer(optimizer):

@@ -69,7 +69,7 @@ class DataParallel(TrainingMixin, _torch_internals.ReducerlessDDP):
         set: Overrides by path, such as `{"mixing.every_steps": 100}`.
         group: The ProcessGroup or DeviceMesh of the processes that form one worker. They run DDP
             among themselves, unless `fully_shard` has sharded the module over them.
-        site: As for `starling.Optimizer`. The model then has one optimizer.
+        site: As for `starling.Optimizer`.
         run_name: As for `starling.Optimizer`.
         offload: As for `starling.Optimizer`.
         lanes: As for `starling.Optimizer`.

@@ -12,20 +12,21 @@ import torch
 
 from starling import _torch_internals
 from starling._errors import ConfigError
+from starling._loop._joint_training import JointTraining
 from starling._loop._training import Training
 from starling._loop._wrapped import DataParallelTrainings, owners_of
 from starling._loop.checkpoints import _saved_state
 from starling._loop.engine._session import Session
 from starling._loop.model import _wrapper_optimizers
-from starling._loop.model._optimizer_patch import OptimizerPatch
+from starling._loop.model._optimizer_patch import OptimizerPatch, PatchOwner
+from starling._loop.model._optimizer_set import OptimizerSet, optimizers_in
 from starling._loop.model._parameters import checksum
 from starling._loop.model._wrapper_optimizers import parameters_of
 from starling._loop.plan._options import Options
 from starling._loop.profiling import _profile
 
-_ONE_OPTIMIZER = (
-    "with site=, a history or train.sync_seconds, one optimizer must train the whole model"
-)
+_ONE_OPTIMIZER = "with train.sync_seconds, one optimizer must train the whole model"
+_TOO_LATE = "with site= or a history, make all of the model's optimizers before any of them is used"
 _FROZEN_BY_PYTHON = 1000  # an upper bound on the objects that some versions freeze at startup
 
 
@@ -44,7 +45,10 @@ class _PendingTraining:
         return self.start().state_dict()
 
     def load_state_dict(self, state_dict: dict[str, Any]) -> None:
-        if _saved_state.KEY in state_dict:  # A starling.Optimizer saved it; torch would drop it.
+        # A site's framework has yet to name its terms, so the record waits in the group if it can.
+        is_site = any(owner.options.site is not None for owner in self._owners)
+        can_wait = is_site and _saved_state.in_first_group(state_dict) is not None
+        if _saved_state.KEY in state_dict and not can_wait:  # torch would drop that key.
             self.start().load_state_dict(state_dict)
         else:
             self._torch_state.load_state_dict(state_dict)
@@ -57,10 +61,23 @@ class _PendingTraining:
     ) -> object:
         return self.start().step(closure, scale, found_inf)
 
-    def start(self) -> Training:
+    def start(self) -> PatchOwner:
+        """Returns what receives the optimizer's calls from now on."""
+        if self._receiver() is self:  # It may have started together with another.
+            self._start_training()
+        return self._receiver()
+
+    def _receiver(self) -> PatchOwner:
+        patch = OptimizerPatch.of(self.optimizer)
+        return self if patch is None else patch.owner
+
+    def _start_training(self) -> None:
         optimizer = self.optimizer
         owners = owners_of(self.optimizer)
         base = owners[0].base.session
+        assert isinstance(owners[0], PerOptimizerTrainings)
+        if base.facts.is_elastic and len(pending := owners[0].pending_optimizers()) > 1:
+            optimizer = OptimizerSet(pending)
 
         def prepare() -> tuple[torch.nn.Module, torch.optim.Optimizer]:
             if len({owner.base.session.facts.method for owner in owners}) > 1:
@@ -71,7 +88,7 @@ class _PendingTraining:
                     "process_group= or group= an optimizer of its own"
                 )
             if base.facts.needs_steps and any(owner.first.is_running for owner in owners):
-                raise ConfigError(_ONE_OPTIMIZER)
+                raise ConfigError(_TOO_LATE if base.facts.is_elastic else _ONE_OPTIMIZER)
             if self._was_displaced:
                 raise ConfigError(
                     "several optimizers take turns on the same parameters, which fits only plain "
@@ -85,14 +102,14 @@ class _PendingTraining:
         owners.sort(key=lambda owner: -len(owner.base.session.mesh.ranks))
         options = owners[0].options
         device = base.parameters.device
-        training = Training(Session(options, device, prepare, lambda: optimizer.param_groups))
+        session = Session(options, device, prepare, lambda: optimizer.param_groups)
+        training = Training(session) if optimizer is self.optimizer else JointTraining(session)
         if owners[0].init_sync:
             training.sync_initial_model()
         training.run()
         for owner in owners:
             assert isinstance(owner, PerOptimizerTrainings)  # They have the same method.
             owner.add(training)
-        return training
 
 
 class PerOptimizerTrainings(DataParallelTrainings):
@@ -103,7 +120,7 @@ class PerOptimizerTrainings(DataParallelTrainings):
     ) -> None:
         super().__init__(base, module, options, init_sync)
         self._running: list[Training] = []
-        self._has_searched = False
+        self._has_run_forward = False
         self._closed_bytes = 0
         # The tokens of the latest step, which an optimizer that starts in it gets too, and how
         # many steps each training had made when they were added.
@@ -166,6 +183,10 @@ class PerOptimizerTrainings(DataParallelTrainings):
             )
         return found
 
+    def pending_optimizers(self) -> list[torch.optim.Optimizer]:
+        self._search_thoroughly()
+        return [pending.optimizer for pending in self._pending()]
+
     @property
     def step(self) -> int:
         """The script's step. Until a method starts, it is read from the optimizer's state."""
@@ -181,7 +202,7 @@ class PerOptimizerTrainings(DataParallelTrainings):
         return int(records[0].get("steps", 0)) if records else 0
 
     def running(self) -> list[Training]:
-        if not self._has_searched:
+        if not self._has_run_forward:
             self._search_thoroughly()
         for pending in self._pending():
             if _saved_state.KEY in pending.optimizer.param_groups[0]:
@@ -189,9 +210,9 @@ class PerOptimizerTrainings(DataParallelTrainings):
         return self._running
 
     def _running_in_forward(self) -> list[Training]:
-        if len(self._optimizers) > len(self._running) or not self._has_searched:
+        if len(self._optimizers) > len(self._running) or not self._has_run_forward:
             self.running()
-            self._has_searched = True
+            self._has_run_forward = True
         return self._running
 
     def after_checkpoint(self) -> None:
@@ -207,13 +228,15 @@ class PerOptimizerTrainings(DataParallelTrainings):
             self._closed_bytes += session.bytes_sent
             if self._has_spent_tokens(training):
                 self._tokens = []
-            if self.is_open and session.optimizer is not None:
+            if self.is_open:
                 # An optimizer that is displaced after a single step shares its parameters.
-                _PendingTraining(
-                    session.optimizer, was_displaced=session.comm.progress.engine_steps == 1
-                )
+                was_displaced = session.comm.progress.engine_steps == 1
+                for optimizer in optimizers_in(session.optimizer):
+                    _PendingTraining(optimizer, was_displaced)
 
         training.on_close(remove)
+        if self._has_run_forward:
+            training.mode.note_forward()
         checksums = self._checkpoint_checksums
         self._checkpoint_checksums = None
         if checksums and checksums == [*map(checksum, self.model.parameters())]:
@@ -247,7 +270,8 @@ class PerOptimizerTrainings(DataParallelTrainings):
         pending = self._pending()
         if not (pending or self._running):
             raise ConfigError("make the model's optimizer before calling steps()")
-        if self.base.session.facts.needs_steps and len(pending) + len(self._running) > 1:
+        facts = self.base.session.facts
+        if facts.needs_steps and not facts.is_elastic and len(pending) + len(self._running) > 1:
             raise ConfigError(_ONE_OPTIMIZER)
         for training in pending:
             training.start()

@@ -20,12 +20,13 @@ from starling._comm._communicator import Call
 from starling._comm._script_collectives import ScriptCollectiveCheck
 from starling._errors import ConfigError, Error
 from starling._loop import _abandoned
-from starling._loop.checkpoints import _resume, _saved_state
+from starling._loop.checkpoints import _load_planner, _resume, _saved_state
+from starling._loop.checkpoints._saved_state import StepSource
 from starling._loop.engine._averaging import Averager, AverageRequest
 from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
-from starling._loop.model import _checks
+from starling._loop.model import _checks, _optimizer_patch, _optimizer_state
 from starling._loop.model._hooks import not_compiled
 from starling._loop.model._optimizer_patch import OptimizerPatch, StateDictMethods
 from starling._loop.model._parameters import checksum, ignored, local
@@ -65,11 +66,6 @@ def synchronized() -> set[int]:
     return {id(parameter) for session in running for parameter in session.parameters.params}
 
 
-def has_trained(optimizer: torch.optim.Optimizer) -> bool:
-    states = [state for state in optimizer.state.values() if isinstance(state, dict) and state]
-    return any(state.get("step", 1) > 0 for state in states)
-
-
 class Training:
     """Runs one method, such as DiLoCo, on one optimizer's parameters.
 
@@ -85,6 +81,9 @@ class Training:
         self.pid = os.getpid()
         self.is_open = False
         self.is_running = False
+        self.step_source = StepSource.UNKNOWN
+        self._last_record_id = 0
+        _saved_state.prepare_distributed_saves()
         self._reconciler = self._Reconciler(self.stepper)
         mode_class = _overlap.mode_of(session)
         self.mode = mode_class(self.stepper, self._reconciler, self._Guards(session))
@@ -210,9 +209,21 @@ class Training:
             )
             del optimizer.param_groups[0][_saved_state.KEY]
             if record is not None:
-                _resume.load(self.stepper, self._reconciler, torch_state, record, None)
-        elif has_trained(optimizer):
+                self._resume(torch_state, record, None)
+        elif _optimizer_state.has_trained(optimizer):
             self._warn_of_missing_record()
+
+    def _resume(
+        self,
+        torch_state: dict[str, Any],
+        record: _saved_state.Record,
+        load_torch_state: Callable[[Any], object] | None,
+    ) -> None:
+        _resume.load(self.stepper, self._reconciler, torch_state, record, load_torch_state)
+        self.step_source = record.get(_saved_state.STEP_SOURCE, StepSource.RECORD)
+
+    def _state_for_joiners(self) -> StateDictMethods:
+        return self._torch_state
 
     def _patch_optimizer(self, optimizer: torch.optim.Optimizer) -> None:
         patch = OptimizerPatch(optimizer, self)
@@ -236,14 +247,20 @@ class Training:
         session = self.session
         loss = None
         has_no_rate = not session.groups()[0].get("lr", 1)
-        if has_no_rate and _torch_internals.only_makes_state(session.optimizer):
-            if session.plan.inner:
-                session.plan.inner.step()
+        follows_forward = self.mode.follows_forward or closure is not None
+        if has_no_rate and _optimizer_state.only_allocates(session.optimizer, follows_forward):
+            if session.optimizer is not None:
+                _optimizer_patch.update(session.optimizer)
             return None
         session.comm.progress.record_thread()
         if closure is not None:
             with torch.enable_grad():
                 loss = closure()
+        self._make_step(scale, found_inf)
+        return loss
+
+    def _make_step(self, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> None:
+        _load_planner.forget_filled()
         self.averager.forget_kept()
         with torch.no_grad():
             self.mode.step(scale, found_inf)
@@ -251,16 +268,17 @@ class Training:
         if self._drift_check and self._collective_check:
             self._drift_check.after_step()
             self._collective_check.after_step(self.stepper.steps)
-        return loss
+
+    def _complete_step(self) -> None:
+        """Ends a step in which the script has left out some of several optimizers."""
 
     def _check_unsynced_parameters(self) -> None:
         if not self.session.options.is_module:  # DataParallel checks in its forward pass.
             self._unsynced_check.tick()
 
     def steps(self, total: int, share: Iterable[object], idling: _steps.Idling) -> Iterator[int]:
-        steps = _steps.steps(
-            self.stepper, self._reconciler, self.mode, self._torch_state, total, share, idling
-        )
+        state = self._state_for_joiners()
+        steps = _steps.steps(self.stepper, self._reconciler, self.mode, state, total, share, idling)
         return self._with_finite_end(steps) if self.session.plan.asked.is_auto else steps
 
     def _with_finite_end(self, steps: Iterator[int]) -> Iterator[int]:
@@ -284,6 +302,7 @@ class Training:
             self._drift_check.after_stop()
 
     def average(self, exact: bool = False) -> None:
+        self._complete_step()
         self.averager.average(accepts_few_bits=not exact)
         if self._drift_check:
             self._drift_check.after_average()
@@ -293,6 +312,7 @@ class Training:
         return iteration is not None and not iteration.is_last
 
     def averaged(self, exact: bool | None) -> contextlib.AbstractContextManager[None]:
+        self._complete_step()
         asked = self.session.plan.asked
         request = AverageRequest(accepts_outer_model=not exact)
         if exact is None:
@@ -308,6 +328,7 @@ class Training:
         self, evaluates: bool, is_final: bool | None, asks_once: bool
     ) -> contextlib.AbstractContextManager[None]:
         """As that of TrainingHandle."""
+        self._complete_step()
         is_in_mid_run = self._is_in_mid_loop() if is_final is None else not is_final
         request = AverageRequest(
             accepts_outer_model=self.session.plan.asked.is_auto and is_in_mid_run,
@@ -327,15 +348,11 @@ class Training:
 
     def start_at(self, steps: int) -> None:
         """Continues from the model's weights, after `steps` that were made without the method."""
-        facts = self.session.facts
-        record = {"method": facts.method, "workers": facts.workers, "steps": steps}
-        if not facts.replicated:
-            record["loss"] = (
-                "the checkpoint has no state of the method, which starts from its model"
-            )
-        _resume.load(self.stepper, self._reconciler, {}, record, None)
+        cause = "the checkpoint has no state of the method, which starts from its model"
+        self._resume({}, _saved_state.bare_record(self.session, steps, cause), None)
 
     def state_dict(self, at_top: bool = False) -> dict[str, Any]:
+        self._complete_step()
         self.stepper.check_common_step()
         self.stepper.rejections.before_save(self.stepper.steps)
         if self.stepper.tuner:
@@ -343,15 +360,19 @@ class Training:
         torch_state = dict(self._torch_state.state_dict())
         if self._drift_check:
             self._drift_check.after_save()
-        return _saved_state.state_dict(
+        state = _saved_state.state_dict(
             self.stepper, self._reconciler, torch_state, self.averager.backup, at_top
         )
+        self._last_record_id = id(_saved_state.in_first_group(state))
+        return state
 
     def load_state_dict(self, state_dict: dict[str, Any], needs_record: bool = False) -> None:
-        torch_state, record = _saved_state.split_state(state_dict, self.session)
+        torch_state, record = _saved_state.split_state(
+            state_dict, self.session, self._last_record_id
+        )
         load_torch_state = self._torch_state.load_state_dict
         if record is not None:
-            _resume.load(self.stepper, self._reconciler, torch_state, record, load_torch_state)
+            self._resume(torch_state, record, load_torch_state)
             return
         # torch.distributed.checkpoint gives an optimizer whatever the checkpoint has for it.
         if needs_record and not (

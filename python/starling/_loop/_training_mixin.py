@@ -25,6 +25,7 @@ class TrainingMixin:
         self,
         total: int,
         *,
+        start: int | None = None,
         share: Iterable[object] = (),
         find_schedulers: bool = True,
         idle_steps: bool = True,
@@ -36,13 +37,16 @@ class TrainingMixin:
 
         Args:
             total: The number of steps of the whole run.
+            start: The steps behind a checkpoint that a job without Starling may have saved. The
+                default is the optimizer's own count, as Adam has one, and 0 ignores that. The step
+                in Starling's own state wins if it is later.
             share: What else such a site takes over: dicts, and objects with a `state_dict`.
             find_schedulers: Adds the optimizer's schedulers to a `share` that has none.
             idle_steps: With `method="auto"`, lets this site leave out iterations if it is slower
                 than the others. It keeps the last one, and those in which `step` or `step + 1` is a
                 multiple of 50. Pass False if the site has data that the others lack.
         """
-        training = self._trainings.start_for_steps()
+        training = self._trainings.begin_loop(total, start)
         if find_schedulers:
             share = with_schedulers(training.session, share)
         may_idle = idle_steps and self._trainings.may_idle

@@ -9,12 +9,15 @@ import torch
 
 from starling import _loader_workers
 from starling._comm._stop_agreement import StopAgreement
-from starling._loop import _abandoned
-from starling._loop._training import Training, has_trained
+from starling._comm._terms import FrameworkReport
+from starling._loop import _abandoned, _first_step
+from starling._loop._training import Training
 from starling._loop.engine._membership import StopRequest
+from starling._loop.model._optimizer_state import has_trained
 from starling._loop.profiling import _profile
 from starling._loop.stepping._join import Join
 from starling._loop.stepping._mode import StepMode
+from starling._loop.stepping._steps import check_total
 
 
 class Trainings:
@@ -28,6 +31,7 @@ class Trainings:
         self.module = module
         self.first = base  # the oldest one that runs, if any
         self.may_idle = True
+        self.framework_report = FrameworkReport()
         self._running = [base]
         self._join: Join | None = None
         self._stop: StopAgreement | None = None
@@ -63,6 +67,19 @@ class Trainings:
     def start_for_steps(self) -> Training:
         """Returns the training whose steps count. It is a collective call."""
         return self.base
+
+    def begin_loop(self, total: int, start: int | None) -> Training:
+        """As `start_for_steps`, and it settles the first step."""
+        check_total(total)
+        first = self.start_for_steps()
+        first.session.check_usable()
+        _first_step.settle(self._running, self._all_optimizers(), total, start)
+        return first
+
+    def set_framework_report(self, report: FrameworkReport) -> None:
+        self.framework_report = report
+        for training in self._running:
+            training.session.site_properties.set_framework_report(report)
 
     def forbid_idle_steps(self) -> None:
         self.may_idle = False

@@ -13,15 +13,21 @@ from typing import NamedTuple
 
 import torch
 
-from starling import _torch_internals, _warnings
+from starling import _warnings
 from starling._comm._terms import FrameworkReport, Term
 from starling._errors import ConfigError
-from starling._loop import _training
+from starling._loop import _first_step, _training
 from starling._loop._training import Training
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._trainings import Trainings
 from starling._loop.engine._stepper import Phase
-from starling._loop.model import _checks, _hooks, _inner_optimizer, _optimizer_patch
+from starling._loop.model import (
+    _checks,
+    _hooks,
+    _inner_optimizer,
+    _optimizer_patch,
+    _optimizer_state,
+)
 from starling._loop.model._parameters import local
 from starling._loop.model._wrapper_optimizers import parameters_of
 from starling._loop.plan._options import Options
@@ -62,11 +68,6 @@ def _on_unknown_step(optimizer: torch.optim.Optimizer) -> None:
     for number in _owner_cache[optimizer].owners:
         if owner := _open.get(number):
             owner.before_unpatched_step(optimizer)
-
-
-def _update_count(optimizer: torch.optim.Optimizer) -> int:
-    states = [state for state in optimizer.state.values() if isinstance(state, dict)]
-    return max((int(state.get("step", 0)) for state in states), default=0)
 
 
 def _is_stateless(optimizer: torch.optim.Optimizer) -> bool:
@@ -110,8 +111,7 @@ class DataParallelTrainings(Trainings):
 
     def set_framework_report(self, report: FrameworkReport) -> None:
         self.options = dataclasses.replace(self.options, framework_report=report)
-        for training in self._running:
-            training.session.site_properties.set_framework_report(report)
+        super().set_framework_report(report)
 
     def _find_optimizers(self) -> list[torch.optim.Optimizer]:
         optimizers = (
@@ -150,6 +150,7 @@ class AllReduceTrainings(DataParallelTrainings):
     ) -> None:
         super().__init__(base, module, options, init_sync)
         self._resumed_at = 0
+        self._is_step_settled = False
         self.base.run()
 
     @functools.cached_property
@@ -159,8 +160,11 @@ class AllReduceTrainings(DataParallelTrainings):
     @property
     def step(self) -> int:
         """The script's step. Checkpoints are DDP's, so it resumes from the optimizer's count."""
+        if self._is_step_settled:
+            return self.base.stepper.steps
         if self.base.stepper.steps == 0:
-            self._resumed_at = max(map(_update_count, self._all_optimizers()), default=0)
+            states = [optimizer.state for optimizer in self._all_optimizers()]
+            self._resumed_at = max(map(_optimizer_state.update_count, states), default=0)
         elif not self._has_optimizer:  # The script updates the weights itself.
             return self.base.session.comm.progress.engine_steps
         return self._resumed_at + self.base.stepper.steps
@@ -172,24 +176,28 @@ class AllReduceTrainings(DataParallelTrainings):
                 return True
         return super().has_lost_step()
 
-    def start_for_steps(self) -> Training:
-        self.base.session.check_usable()
-        is_at_start = self.base.stepper.steps == 0
-        if is_at_start and any(map(_training.has_trained, self._find_optimizers())):
+    def begin_loop(self, total: int, start: int | None) -> Training:
+        base = super().begin_loop(total, start)
+        self._is_step_settled |= start is not None or base.stepper.resumed_at > 0
+        if self._is_step_settled or base.stepper.steps > 0:
+            return base
+        if any(map(_optimizer_state.has_trained_moments, self._find_optimizers())):
             raise ConfigError(
                 "under plain allreduce, starling.DataParallel saves no step number from which "
-                "steps() could resume; count with range(), or use starling.Optimizer"
+                f"steps() could resume; {_first_step.REMEDY}, or count with range()"
             )
-        if is_at_start and self.has_lost_step():
+        if self.has_lost_step():
             _warnings.warn(
                 "steps() counts from 0 although weights were loaded, because a checkpoint of plain "
-                "allreduce holds no step. If this is a resume, save the step and count with range()"
+                f"allreduce holds no step. If this is a resume, {_first_step.REMEDY}"
             )
-        return self.base
+        return base
 
     def before_unpatched_step(self, optimizer: torch.optim.Optimizer) -> None:
         base = self.base
-        if base.stepper.phase is Phase.AVERAGED or _torch_internals.only_makes_state(optimizer):
+        if base.stepper.phase is Phase.AVERAGED:
+            return
+        if _optimizer_state.only_allocates(optimizer, base.mode.follows_forward):
             return
         assert isinstance(base.mode, GradientsOnlyMode)
         base.mode.before_unpatched_step()

@@ -6,11 +6,11 @@ end, and at most once per step. A checkpoint, which a site may write alone, asks
 
 import contextlib
 from collections.abc import Callable, Generator, Iterable, Iterator
-from typing import cast
+from typing import Any, cast
 
 from starling._comm._terms import Term
 from starling._errors import ConfigError
-from starling._loop._handle import TrainingHandle, close_departed_sites
+from starling._loop._site_handle import close_departed_sites
 from starling._sites._model_selection import ModelSelection
 from starling._sites._site import Site, warn_of_own_model
 
@@ -45,7 +45,7 @@ class ElasticLoop:
         self._current_step: int | None = None  # the latest step, while this site is in the run
         self._average_step = -1
         self._is_inside_averaged = False
-        self._handle = TrainingHandle(site.model)
+        self._handle = site.handle
         self._handle.refuse_timed_intervals()
         site.require_equal(Term.SCHEDULE, (total, schedule))
         self._steps: Generator[int, None, None] | None = None
@@ -53,10 +53,9 @@ class ElasticLoop:
             self._handle.note_final_step(first_step)
             return
         close_departed_sites()
-        if site.step == 0 and first_step > 0:
-            self._handle.start_at(first_step)
+        # Lightning's total may be infinite.
+        steps = self._handle.all_steps(cast(int, total), first_step, share)
         site.after_load()
-        steps = self._handle.all_steps(cast(int, total), share)  # Lightning's may be infinite.
         site.weigh_by_examples()
         selection.start()
         self._steps = cast(Generator[int, None, None], steps)
@@ -77,12 +76,24 @@ class ElasticLoop:
             self._average_step = -1
             step = next(self._steps, None)
             self._current_step = self._site.step
+            self._site.warn_of_absent_sites()
             return step
         return self._current_step
 
     @property
     def is_idle_step(self) -> bool:
         return self._handle.is_idle_step
+
+    def unless_idle(
+        self, hook: Callable[..., Any], otherwise: Callable[..., Any]
+    ) -> Callable[..., Any]:
+        """Wraps a framework's hook that expects gradients, of which an idle step has none."""
+
+        def call(*arguments: Any, **options: Any) -> Any:
+            chosen = otherwise if self.is_idle_step else hook
+            return chosen(*arguments, **options)
+
+        return call
 
     def should_stop(self, requested: bool | Callable[[], object]) -> bool:
         return self._site.step < self._total and self._model.should_stop(requested)

@@ -14,7 +14,7 @@ from torch.utils import data
 from starling import _nested, _torch_internals, _warnings
 from starling._comm._terms import Property
 from starling._errors import ConfigError, RunError
-from starling._loop._handle import digest_of
+from starling._loop._site_handle import digest_of
 from starling._sites._sampler import EpochBatchSampler, Sampler, has_jumped
 from starling._sites._site import Site
 
@@ -54,7 +54,9 @@ def _has_indices(loader: object) -> bool:
     return loader.batch_sampler is not None and not (is_dispatched or has_state)
 
 
-def _epoch_sampler_for(loader: Any, site: Site, seed: int) -> EpochBatchSampler | None:
+def _epoch_sampler_for(
+    loader: Any, site: Site, seed: int, per_step: int
+) -> EpochBatchSampler | None:
     """Returns None unless the site's processes divide all examples, in order or at random."""
     if site.own_sampler or not _has_indices(loader):
         return None
@@ -79,7 +81,16 @@ def _epoch_sampler_for(loader: Any, site: Site, seed: int) -> EpochBatchSampler 
         return None
     size = batches.batch_size // (parts if getattr(outer, "split_batches", False) else 1)
     epoch_sampler = EpochBatchSampler(
-        examples, size, site.rank, dist.get_rank(), processes, seed, shuffle, batches.drop_last
+        examples,
+        size,
+        site.rank,
+        dist.get_rank(),
+        processes,
+        seed,
+        shuffle,
+        batches.drop_last,
+        split=site.split,
+        batches_per_step=per_step,
     )
     return epoch_sampler if parts == processes else None
 
@@ -206,12 +217,16 @@ def for_trainer(
     loader: Any, site: Site, seed: int, per_step: int, max_steps: int
 ) -> tuple[SeekableBatches, int]:
     """Returns the batches for a framework's own loop, and how many make an epoch."""
-    epoch_sampler = _epoch_sampler_for(loader, site, seed)
+    epoch_sampler = _epoch_sampler_for(loader, site, seed, per_step)
     if epoch_sampler is None and not site.own_sampler:
         raise ConfigError(_SAME_EXAMPLES.format(""))
     batches = SeekableBatches(loader, epoch_sampler)
     if batches.length == 0:
         raise ConfigError("the training loader has no batch")
+    if epoch_sampler is not None:
+        site.report_split(epoch_sampler)
+    if max_steps <= 0:
+        site.warn_of_whole_epochs()
     requested = (site.steps_per_epoch or 0) * per_step
     count = requested or batches.length or max_steps * per_step
     if count <= 0:
@@ -226,11 +241,14 @@ def for_script(loader: Any, site: Site, seed: int, per_step: int, epoch_ends_ste
     One that does not shuffle is returned as it is, because it may be for evaluation.
     `epoch_ends_step` says that the end of an epoch also ends a step.
     """
-    epoch_sampler = _epoch_sampler_for(loader, site, seed)
+    epoch_sampler = _epoch_sampler_for(loader, site, seed, per_step)
     if not epoch_sampler or not epoch_sampler.shuffle:
         return loader
     batches = SeekableBatches(loader, epoch_sampler)
     length = len(epoch_sampler)
+    if length == 0 and site.split:
+        raise ConfigError("split_epochs leaves the loader no batch, because it drops the last one")
+    site.report_split(epoch_sampler)
     last_step: int | None = None  # the step of the last batch
     epoch = 0
     consumed = 0
@@ -255,6 +273,9 @@ def for_script(loader: Any, site: Site, seed: int, per_step: int, epoch_ends_ste
             else:
                 return
             last_step = None
+        total = site.handle.total_steps
+        if total and total % math.ceil(length / per_step) == 0:
+            site.warn_of_whole_epochs()
         while True:
             if has_jumped(last_step, site.trained_steps):
                 epoch, consumed = position()
@@ -263,6 +284,7 @@ def for_script(loader: Any, site: Site, seed: int, per_step: int, epoch_ends_ste
                 consumed = 0
             for batch in batches.rest_of_epoch(epoch, consumed):
                 site.set_examples_per_step(epoch_sampler.batch_size * per_step)
+                site.warn_of_absent_sites()
                 last_step = site.trained_steps
                 consumed += 1
                 yield batch
@@ -272,6 +294,20 @@ def for_script(loader: Any, site: Site, seed: int, per_step: int, epoch_ends_ste
                 return
 
     return loader_proxy(batches.loader, __iter__=iterate)
+
+
+def weighing(loader: Any, site: Site, per_step: int) -> Any:
+    """Returns a loader whose batch size becomes the site's weight, if the script trains on it."""
+    examples = batch_size_of(loader) * per_step
+    if not site.examples_per_step:
+        site.set_examples_per_step(examples)
+
+    def weigh(batch: object) -> object:
+        if site.is_training and torch.is_grad_enabled():
+            site.set_examples_per_step(examples)
+        return batch
+
+    return loader_proxy(loader, __iter__=lambda _: map(weigh, loader))
 
 
 def warn_of_same_examples(site: Site, loaders: Sequence[object], hint: str) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from starling import _warnings
 from starling._errors import RunError
-from starling._loop._handle import TrainingHandle, property_of_setting
+from starling._loop._site_handle import property_of_setting
 from starling._sites._site import Site
 
 _ROUNDING = 0.01  # Hardware and batch sizes move a metric by less than this share.
@@ -25,9 +25,8 @@ class ModelSelection:
     """
 
     def __init__(self, site: Site, names: list[str]) -> None:
-        assert site.model is not None
         self._site = site
-        self._handle = TrainingHandle(site.model)
+        self._handle = site.handle
         self.names = [] if site.own_metrics else names
         self.is_common = False  # among the members of the last average
         self.stops_early = False

@@ -2,15 +2,17 @@
 
 import dataclasses
 import itertools
-from collections.abc import Callable, Iterable, Iterator, Sized
+import math
+from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from typing import TypeVar
 
 import numpy
 
 from starling import _warnings
 from starling._errors import ConfigError
-from starling._loop._handle import TrainingHandle
+from starling._loop._site_handle import SiteHandle
 from starling._loop._training_mixin import TrainingMixin
+from starling._sites._epoch_split import BatchPart, EpochSplit
 
 _Batch = TypeVar("_Batch")
 
@@ -26,9 +28,9 @@ def has_jumped(previous_step: int | None, step: int) -> bool:
 
 @dataclasses.dataclass
 class EpochBatchSampler:
-    """A batch sampler for one process's share of an epoch, in which its site reads all examples.
+    """A batch sampler for one process's share of an epoch.
 
-    Accelerate reads the fields.
+    Its site reads all examples, unless it has a `split`. Accelerate reads the fields.
     """
 
     examples: int
@@ -40,15 +42,46 @@ class EpochBatchSampler:
     shuffle: bool
     drop_last: bool
     epoch: int = 0
+    split: EpochSplit | None = None
+    batches_per_step: int = 1
 
     def set_epoch(self, epoch: int) -> None:
         self.epoch = epoch
 
-    def __len__(self) -> int:
-        full_batches, remainder = divmod(self.examples, self.batch_size * self.num_processes)
+    def _part(self) -> BatchPart:
+        assert self.split is not None
+        return self.split.part(self.batch_size * self.num_processes * self.batches_per_step)
+
+    def describe_split(self) -> str:
+        """Returns what must be equal at all sites, so that their examples are disjoint."""
+        assert self.split is not None
+        order = f"seed {self.seed}" if self.shuffle else "in order"
+        size = self._part().global_size
+        return (
+            f"{self.examples} examples in {self._count_batches(size)} steps of {size}, {order}, "
+            f"divided {self.split.describe()}"
+        )
+
+    def _count_batches(self, size: int) -> int:
+        full_batches, remainder = divmod(self.examples, size)
         if remainder and not self.drop_last:
             return full_batches + 1
         return full_batches
+
+    def __len__(self) -> int:
+        if self.split is None:
+            return self._count_batches(self.batch_size * self.num_processes)
+        return self._count_batches(self._part().global_size) * self.batches_per_step
+
+    def _of_site(self, order: numpy.ndarray) -> numpy.ndarray:
+        if self.split is not None:
+            first, size, global_size = self._part()
+            by_step = numpy.resize(order, (self._count_batches(global_size), global_size))
+            return by_step[:, first : first + size].ravel()
+        # Sites begin at 0, 1/2, 1/4, 3/4 and so on, which spreads them however many will come.
+        bits = f"{self.site:b}"
+        offset = (self.examples * int(bits[::-1], 2)) >> len(bits)
+        return numpy.roll(order, -offset)
 
     def __iter__(self) -> Iterator[list[int]]:
         order = numpy.arange(self.examples)
@@ -56,10 +89,7 @@ class EpochBatchSampler:
             # RandomState's stream is the same in all versions of NumPy, in which sites may differ.
             key = [*divmod(int(self.seed) % 2**64, 2**32), self.epoch]
             numpy.random.RandomState(key).shuffle(order)
-        # Sites begin at 0, 1/2, 1/4, 3/4 and so on, which spreads them however many will come.
-        bits = f"{self.site:b}"
-        offset = (self.examples * int(bits[::-1], 2)) >> len(bits)
-        order = numpy.roll(order, -offset)
+        order = self._of_site(order)
         site_batch_size = self.batch_size * self.num_processes
         if self.num_processes > 1:  # Pad the epoch, so that every process has a last batch.
             order = numpy.resize(order, len(self) * site_batch_size)
@@ -89,6 +119,11 @@ class Sampler:
         drop_last: Leaves out a pass's last batch if that is short. Otherwise a worker of several
             processes fills it with the pass's first examples.
         batches_per_step: How many a process accumulates in each step.
+        split_epochs: Divides each pass among the sites or workers, as for `starling.hf.Trainer`.
+            This site then has no idle steps.
+
+    Attributes:
+        steps_per_epoch: The steps of one pass, rounded up.
     """
 
     def __init__(
@@ -101,6 +136,7 @@ class Sampler:
         shuffle: bool = True,
         drop_last: bool = False,
         batches_per_step: int = 1,
+        split_epochs: bool | Sequence[int] = False,
     ) -> None:
         if not isinstance(run, TrainingMixin) or not isinstance(dataset, Sized):
             raise ConfigError(
@@ -110,7 +146,9 @@ class Sampler:
         check_count("batch_size", batch_size)
         check_count("batches_per_step", batches_per_step)
         check_count("seed", seed, least=0)
-        self._handle = TrainingHandle(run)
+        self._handle = SiteHandle(run)
+        self._run = run
+        split = EpochSplit.from_option(split_epochs, run.worker, self._handle.listed_workers)
         self._epoch_sampler = EpochBatchSampler(
             examples=len(dataset),
             batch_size=batch_size,
@@ -120,17 +158,22 @@ class Sampler:
             seed=seed,
             shuffle=shuffle,
             drop_last=drop_last,
+            split=split,
+            batches_per_step=batches_per_step,
         )
         self._per_step = batches_per_step
         if not len(self._epoch_sampler):
             raise ConfigError(f"{len(dataset)} examples are too few for a batch in each process")
+        self.steps_per_epoch = math.ceil(len(self._epoch_sampler) / batches_per_step)
+        if split is not None:
+            self._handle.forbid_idle_steps()
+            self._handle.report(epoch_split=self._epoch_sampler.describe_split())
 
     def _from_this_step(self) -> Iterator[list[int]]:
         if self._handle.has_lost_step():
             _warnings.warn(
                 "starling.Sampler begins at the first batch, because the loaded checkpoint holds "
-                "no step. To resume the order of the data, train with starling.Optimizer, whose "
-                "state_dict() saves the step under every method"
+                "no step. To resume the order of the data, loop over steps(total, start=step)"
             )
         first_epoch, skip = divmod(
             self._handle.trained_steps * self._per_step, len(self._epoch_sampler)
@@ -161,4 +204,7 @@ class Sampler:
             if has_jumped(previous_step, step):
                 batches = start()
             previous_step = step
+            split = self._epoch_sampler.split
+            if split and self._handle.is_in_site_loop and self._handle.rank_in_worker == 0:
+                split.warn_of_absent_sites(self._run.members)
             yield next(batches)

@@ -3,12 +3,15 @@
 import os
 from typing import Any
 
+import torch.distributed as dist
+
 from starling import _engine, _warnings
-from starling._comm._terms import FrameworkReport, Property, Term
+from starling._comm._terms import Property, Term
 from starling._errors import ConfigError
 from starling._loop._data_parallel import DataParallel
-from starling._loop._handle import TrainingHandle
-from starling._sites._sampler import check_count
+from starling._loop._site_handle import SiteHandle
+from starling._sites._epoch_split import EpochSplit
+from starling._sites._sampler import EpochBatchSampler, check_count
 
 
 class Site:
@@ -26,6 +29,7 @@ class Site:
         idle_steps: bool,
         own_metrics: bool,
         seek_streams: bool,
+        split_epochs: object,
     ) -> None:
         if not isinstance(folder, str | os.PathLike):
             raise ConfigError(f"site is a folder that `starling sites` wrote, not {folder!r}")
@@ -41,7 +45,13 @@ class Site:
                 raise ConfigError(f"{name} is True or False, not {flag!r}")
         if steps_per_epoch is not None:
             check_count("steps_per_epoch", steps_per_epoch)
-        self.rank = _engine.read_site(os.fsencode(folder))[0]
+        self.rank, sites = _engine.read_site(os.fsencode(folder))
+        self.split = EpochSplit.from_option(split_epochs, self.rank, sites)
+        if self.split and own_sampler:
+            raise ConfigError("split_epochs divides shared data, so it takes no own_sampler=True")
+        has_chosen = split_epochs is not None or own_sampler or steps_per_epoch is not None
+        self._warns_of_epochs = sites > 1 and not has_chosen
+        self._split_examples = 0
         self.own_sampler = own_sampler
         self.own_metrics = own_metrics
         self.seek_streams = seek_streams
@@ -51,7 +61,7 @@ class Site:
         self.examples_per_step = 0
         self._models: list[DataParallel] = []
         self._terms: dict[Term, object] = {}
-        self._report = FrameworkReport()
+        self._report: dict[str, Any] = {"properties": ()}  # fields of a FrameworkReport
 
     @classmethod
     def from_options(cls, options: dict[str, Any], has_epochs: bool = False) -> "Site | None":
@@ -62,8 +72,9 @@ class Site:
         seek_streams = options.pop("seek_streams", False) if has_epochs else False
         equal_weights = options.pop("equal_weights", False)
         idle_steps = options.pop("idle_steps", None)
-        if idle_steps is None:  # Idle steps would leave out private data.
-            idle_steps = not own_sampler
+        split_epochs = options.pop("split_epochs", None)
+        if idle_steps is None:  # Idle steps would leave out examples that no other site reads.
+            idle_steps = not own_sampler and (split_epochs is None or split_epochs is False)
         if options.get("site") is not None:
             return cls(
                 options["site"],
@@ -73,6 +84,7 @@ class Site:
                 idle_steps,
                 own_metrics,
                 seek_streams,
+                split_epochs,
             )
         if steps_per_epoch is not None:
             raise ConfigError("steps_per_epoch needs site=")
@@ -82,43 +94,70 @@ class Site:
     def model(self) -> DataParallel | None:
         """The wrapped model that is trained. A script may also wrap others, such as a teacher."""
         for model in reversed(self._models):
-            if TrainingHandle(model).has_started:
+            if SiteHandle(model).has_started:
                 return model
         return self._models[-1] if self._models else None
 
+    @property
+    def handle(self) -> SiteHandle:
+        assert self.model is not None
+        return SiteHandle(self.model)
+
     def attach(self, model: DataParallel) -> None:
         others = [other for other in self._models if other is not model]
-        self._models = [other for other in others if not TrainingHandle(other).has_ended]
+        self._models = [other for other in others if not SiteHandle(other).has_ended]
         self._models.append(model)
         if not self._idle_steps:
-            TrainingHandle(model).forbid_idle_steps()
-        TrainingHandle(model).set_framework_report(self._report)
+            SiteHandle(model).forbid_idle_steps()
+        SiteHandle(model).report(**self._report)
         for term, value in self._terms.items():
-            TrainingHandle(model).require_equal(term, value)
+            SiteHandle(model).require_equal(term, value)
 
     def require_equal(self, term: Term, value: object) -> None:
         """A site with another value is refused when it tries to join."""
         self._terms[term] = value
         for model in self._models:
-            TrainingHandle(model).require_equal(term, value)
+            SiteHandle(model).require_equal(term, value)
 
     def report(self, one: Property) -> None:
         """Adds to the properties that sites compare when this one joins."""
-        properties = (*self._report.properties, one)
-        self._set_report(FrameworkReport(properties, self._report.unsaved_weights))
+        self._set_report(properties=(*self._report["properties"], one))
 
     def set_unsaved_weights(self, names: frozenset[str]) -> None:
         """Names the frozen weights that the framework's saved model needs and does not contain."""
-        self._set_report(FrameworkReport(self._report.properties, names))
+        self._set_report(unsaved_weights=names)
 
-    def _set_report(self, report: FrameworkReport) -> None:
-        self._report = report
+    def report_split(self, sampler: EpochBatchSampler) -> None:
+        """Of several loaders, that with the largest dataset counts as the one for training."""
+        if self.split and sampler.examples > self._split_examples:
+            self._split_examples = sampler.examples
+            self._set_report(epoch_split=sampler.describe_split())
+
+    def _set_report(self, **fields: object) -> None:
+        self._report |= fields
         for model in self._models:
-            TrainingHandle(model).set_framework_report(report)
+            SiteHandle(model).report(**fields)
+
+    def default_seed(self, of_job: int) -> int:
+        """Sites that split an epoch need one order, however each has seeded torch."""
+        return 0 if self.split else of_job
+
+    def warn_of_whole_epochs(self) -> None:
+        """Is called where the script counts epochs."""
+        if self._warns_of_epochs and dist.get_rank() == 0:
+            _warnings.warn(
+                "each site reads all examples in an epoch, so further sites do not shorten it. "
+                "Pass split_epochs=True beside site= to divide the examples, or False to keep this"
+            )
+        self._warns_of_epochs = False
+
+    def warn_of_absent_sites(self) -> None:
+        if self.split and self.model and dist.get_rank() == 0:
+            self.split.warn_of_absent_sites(self.model.members)
 
     def after_load(self) -> None:
         for model in self._models:
-            TrainingHandle(model).after_checkpoint()
+            SiteHandle(model).after_checkpoint()
 
     def set_examples_per_step(self, examples: int) -> None:
         self.examples_per_step = examples
@@ -126,28 +165,28 @@ class Site:
     def weigh_by_examples(self) -> None:
         """Makes the examples of a step this site's default weight. The method must have started."""
         if self.model is not None and not self._equal_weights:
-            TrainingHandle(self.model).set_examples_per_step(self.examples_per_step)
+            self.handle.set_examples_per_step(self.examples_per_step)
 
     @property
     def step(self) -> int:
-        return 0 if self.model is None else TrainingHandle(self.model).step
+        return 0 if self.model is None else self.handle.step
 
     @property
     def trained_steps(self) -> int:
-        return 0 if self.model is None else TrainingHandle(self.model).trained_steps
+        return 0 if self.model is None else self.handle.trained_steps
 
     @property
     def is_training(self) -> bool:
         """Whether the script is inside steps(), and does not evaluate."""
         if self.model is None:
             return False
-        handle = TrainingHandle(self.model)
+        handle = self.handle
         return handle.is_in_site_loop and self.model.training and not handle.is_inside_averaged
 
 
 def warn_of_own_model(model: DataParallel) -> None:
     """Says nothing at a time limit, after which the site is expected back."""
-    handle = TrainingHandle(model)
+    handle = SiteHandle(model)
     if handle.rank_in_worker == 0 and not (handle.facts.workers_are_equal or handle.was_signalled):
         _warnings.warn(
             f"this site stops alone after {handle.step} steps, so it has its own model and not the "
@@ -158,7 +197,7 @@ def warn_of_own_model(model: DataParallel) -> None:
 def to_average_for_saving(models: list[DataParallel]) -> list[DataParallel]:
     """Returns none at a site that stops alone, because the others do not average in this step."""
     for model in models:
-        if TrainingHandle(model).stops_alone:
+        if SiteHandle(model).stops_alone:
             warn_of_own_model(model)
             return []
     return models

@@ -6,10 +6,11 @@ other numbers of shards or workers have other keys. Leaving the keys out would l
 are saved. Only the planner sees both sides, so Starling's keys are fitted to the checkpoint there.
 """
 
+import contextlib
 import functools
 import operator
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeGuard
 
 import torch
 
@@ -25,8 +26,25 @@ AUTO = "auto"  # the AutoSchedule of method="auto"
 LANES = "lanes"  # the number of lanes, which states from earlier releases lack
 PROPERTIES = "properties"  # what a site must still have when it resumes
 EDITS = "edits"  # whether the script was seen to change the weights between steps
-OPTIONAL_KEYS = AUTO, EDITS, LANES, ORIGIN, PROPERTIES
+STAMP = "stamp"  # what tells the record's age (_record_age.py)
+OPTIONAL_KEYS = AUTO, EDITS, LANES, ORIGIN, PROPERTIES, STAMP
 _Path = tuple[str | int, ...]
+
+# The records that loads have filled in since the last step, by id. A framework that rebuilds the
+# optimizer's state from its own keys does not hand them back.
+_filled: dict[int, dict[str, Any]] = {}
+
+
+def take_filled(record_id: int) -> dict[str, Any] | None:
+    return _filled.pop(record_id, None)
+
+
+def forget_filled() -> None:
+    _filled.clear()
+
+
+def _name(path: _Path) -> str:
+    return ".".join(map(str, path))
 
 
 def _lookup(state: Any, path: _Path) -> Any:
@@ -39,8 +57,18 @@ def is_moment(path: _Path) -> bool:
     return is_in_group and (path[-6], path[-3]) == (KEY, "moments")
 
 
-def _is_group_with_record(value: object) -> bool:
-    return isinstance(value, Mapping) and "params" in value and isinstance(value.get(KEY), dict)
+def is_record(value: object) -> TypeGuard[dict[str, Any]]:
+    """Recognizes the form that a parameter group holds, wherever a framework has put it."""
+    return isinstance(value, dict) and value.keys() >= {"format", "steps", "method", "workers"}
+
+
+def records_in(state: object) -> list[dict[str, Any]]:
+    """Lists a record once for each place that holds it."""
+    return [*_nested.search(state, is_record, _items_of_any_mapping)]
+
+
+def _is_in_group(path: _Path) -> bool:
+    return len(path) >= 3 and path[-3] == "param_groups" and isinstance(path[-2], int)
 
 
 def _items_of_any_mapping(value: object) -> _nested.Items:
@@ -53,8 +81,8 @@ def unshare_memory(state: object) -> None:
     A worker's weights and moments share memory with torch's keys, which may get any worker's
     values. The other tensors would keep the old engine alive beside the one that the resume makes.
     """
-    for group in _nested.search(state, _is_group_with_record, _items_of_any_mapping):
-        for shard in group[KEY].values():
+    for record in {id(record): record for record in records_in(state)}.values():
+        for shard in record.values():
             if not isinstance(shard, dict):
                 continue
             for name, part in shard.items():
@@ -78,8 +106,7 @@ def skip_duplicates(planner: "DefaultLoadPlanner") -> None:
 
 def fit_to_checkpoint(planner: "DefaultLoadPlanner") -> None:
     """Fits what lies under KEY in an optimizer's state to the checkpoint."""
-    # A partial load keeps what the checkpoint lacks, and the script may count on that.
-    if planner.metadata is not None and not getattr(planner, "allow_partial_load", False):
+    if planner.metadata is not None:
         _LoadTarget(planner).fit_to_checkpoint()
 
 
@@ -91,28 +118,66 @@ class _LoadTarget:
         assert planner.metadata is not None
         self._saved_metadata = planner.metadata
         self._stored: dict[str, Any] = planner.metadata.state_dict_metadata
+        self._repeats: set[_Path] = set()
 
     def fit_to_checkpoint(self) -> None:
-        paths = getattr(self._planner, "mappings", {})
-        missing = [paths.get(name, ()) for name in self._planner.state_dict.keys() - self._stored]
-        # get_state_dict() joins the groups of several optimizers, so any group may have the key.
-        in_groups = {
-            path[: i + 3]
-            for path in missing
-            for i in range(len(path) - 2)
-            if path[i] == "param_groups" and path[i + 2] == KEY
-        }
-        for path in in_groups:
-            if self._stored_below(path):
-                if ORIGIN in self._value_at(path):
-                    self._request_parts_of_writer(path)
-                self._drop_absent_parts(path, levels=2)  # shards and workers
-                for key in OPTIONAL_KEYS:
-                    if ".".join(map(str, (*path, key))) not in self._stored:
-                        self._drop((*path, key))
-            else:
-                self._drop(path)
-                self._request_record((*path[:-3], KEY))
+        for path in self._paths_of_records():
+            if f"{_name(path)}.format" in self._stored:
+                record = self._value_at(path)
+                _filled[id(record)] = record
+            # A partial load keeps what the checkpoint lacks, and the script may count on that.
+            if not getattr(self._planner, "allow_partial_load", False) and self._lacks_any(path):
+                self._fit_record(path)
+
+    def _paths_of_records(self) -> list[_Path]:
+        """Leaves one place of a record that a framework has given to each parameter's name."""
+        planner = self._planner
+        mappings: dict[str, _Path] = getattr(planner, "mappings", {})
+        places: dict[object, list[_Path]] = {}
+        for entry_path in mappings.values():
+            path = entry_path[:-1]
+            if entry_path[-1] == "format" and KEY in _name(path):
+                with contextlib.suppress(LookupError):  # Flattening has made strings of all keys.
+                    if is_record(record := self._value_at(path)):
+                        key = path if _is_in_group(path) else id(record)
+                        places.setdefault(key, []).append(path)
+        kept = [
+            max(paths, key=lambda path: f"{_name(path)}.format" in self._stored)
+            for paths in places.values()
+        ]
+        repeats = {path for paths in places.values() for path in paths}.difference(kept)
+        depths = {*map(len, repeats)}
+        for name, entry_path in list(mappings.items()):
+            if any(entry_path[:depth] in repeats for depth in depths):
+                del mappings[name]
+                planner.state_dict.pop(name, None)
+        self._repeats = repeats
+        return kept
+
+    def _lacks_any(self, path: _Path) -> bool:
+        missing = self._planner.state_dict.keys() - self._stored
+        return any(name.startswith(f"{_name(path)}.") for name in missing)
+
+    def _fit_record(self, path: _Path) -> None:
+        if not self._stored_below(path):
+            self._drop_record(path)
+            return
+        if ORIGIN in self._value_at(path):
+            self._request_parts_of_writer(path)
+        self._drop_absent_parts(path, levels=2)  # shards and workers
+        for key in OPTIONAL_KEYS:
+            if _name((*path, key)) not in self._stored:
+                self._drop((*path, key))
+
+    def _drop_record(self, path: _Path) -> None:
+        record = self._value_at(path)
+        self._drop(path)
+        for repeat in self._repeats:
+            parent = self._value_at(repeat[:-1])
+            if parent.get(repeat[-1]) is record:
+                del parent[repeat[-1]]
+        if _is_in_group(path):
+            self._request_record((*path[:-3], KEY))
 
     def _value_at(self, path: _Path) -> Any:
         return _lookup(self._planner.original_state_dict, path)
@@ -150,7 +215,7 @@ class _LoadTarget:
             if entry_path[: len(path)] != path:
                 continue
             new_path = (*path[:-1], key, *entry_path[len(path) :])
-            new_name = ".".join(map(str, new_path))
+            new_name = _name(new_path)
             del planner.mappings[name]
             planner.mappings[new_name] = new_path
             planner.state_dict[new_name] = planner.state_dict.pop(name)
@@ -163,11 +228,13 @@ class _LoadTarget:
                 self._drop_absent_parts((*path, name), levels - 1)
             else:
                 self._drop_absent_entries((*path, name, "engine"))
+                if not (_is_in_group(path[:-1]) or self._stored_below((*path, name, "moments"))):
+                    self._drop((*path, name, "moments"))
 
     def _drop_absent_entries(self, path: _Path) -> None:
         """A checkpoint of another recipe has other state. The resume checks what has come."""
         for name in [*self._value_at(path[:-1]).get(path[-1], ())]:
-            if ".".join(map(str, (*path, name))) not in self._stored:
+            if _name((*path, name)) not in self._stored:
                 self._drop((*path, name))
 
     def _request_record(self, path: _Path) -> None:

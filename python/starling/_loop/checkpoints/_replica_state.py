@@ -23,9 +23,10 @@ def steps_in(value: object) -> list[int]:
 def _site_records(value: object) -> list[dict[str, Any]]:
     """Returns the worker's record of each state, or none unless all are of an unsharded site."""
     states = [group[KEY] for group in _nested.search(value, _is_group_with_steps)]
-    if not all(ORIGIN in state and _UNSHARDED in state for state in states):
+    shards = [state[key] for state in states for key in state if key.split(",")[0] == _UNSHARDED]
+    if len(shards) < len(states) or not all(ORIGIN in state for state in states):
         return []
-    return [part for state in states for key, part in state[_UNSHARDED].items() if key != "shared"]
+    return [part for shard in shards for key, part in shard.items() if key != "shared"]
 
 
 def replica_parts(value: object) -> list[dict[str, Any]]:

@@ -4,7 +4,6 @@ import ast
 import contextlib
 import itertools
 import json
-import math
 import time
 from collections.abc import Callable, Mapping
 from typing import Any, TypedDict
@@ -14,7 +13,7 @@ import torch
 from starling import _torch_internals, _warnings
 from starling._comm._store import poll
 from starling._errors import ConfigError, RunError
-from starling._loop.checkpoints import _saved_state
+from starling._loop.checkpoints import _record_age, _saved_state
 from starling._loop.checkpoints._saved_state import Record
 from starling._loop.engine._auto_schedule import AutoSchedule
 from starling._loop.engine._session import Session
@@ -26,6 +25,7 @@ from starling._loop.plan import _engine_state
 
 # How long a worker waits for the others' load reports before it continues without them.
 _TIMEOUT_SECONDS = 60.0
+_IN_WORDS = {_engine_state.LEFT_OUT: "error feedback", _engine_state.ROW_WEIGHTS: "row weights"}
 
 
 def _describe_place(place: Mapping[str, int]) -> str:
@@ -167,9 +167,10 @@ def _inexact_reason(stepper: Stepper, record: Record) -> str:
     entries = stepper.entries()
     if "engine" not in record:
         return (
-            f"the checkpoint has nothing of shard {here['shard']} of {here['shards']}, so the "
-            "method starts anew there, from the model's weights. For an exact resume save every "
-            "process's shards, as torch.distributed.checkpoint does without full_state_dict"
+            f"the checkpoint has nothing of shard {here['shard']} of {here['shards']} for these "
+            "optimizers, so the method starts anew there, from the model's weights. An exact "
+            "resume needs the same shards, saved by every process, as by "
+            "torch.distributed.checkpoint without full_state_dict"
         )
     if record["workers"] != here["workers"]:
         cause = f"the run had {record['workers']} workers and has {here['workers']}"
@@ -183,7 +184,8 @@ def _inexact_reason(stepper: Stepper, record: Record) -> str:
     else:
         return ""
     kept = _engine_state.portable(entries, session.facts)
-    lost = [name.removeprefix("algorithm/") for name in _engine_state.tensors_except(entries, kept)]
+    others = _engine_state.tensors_except(entries, [*kept, _engine_state.INTERVAL_START])
+    lost = [_IN_WORDS.get(name, name.removeprefix("algorithm/")) for name in others]
     if _engine_state.ANCHOR in kept:
         cause += ". The outer step's anchor and momentum are kept"
     if lost:
@@ -244,8 +246,7 @@ def load(
     lanes, has_same_lanes = session.exchange_layout.count_for(saved_lanes)
     inexact_reason = _inexact_reason(stepper, record)
     if "sum_of_moments" in record and not session.parameters.sharded:
-        moments = _saved_state.sum_of_moments(optimizer_state)
-        if not math.isclose(moments, record["sum_of_moments"], rel_tol=1e-6, abs_tol=1e-9):
+        if _record_age.have_moments_changed(record, optimizer_state["state"]):
             _warnings.warn(
                 "the torch optimizer's state differs from the one that this worker has saved. With "
                 "torch.distributed.checkpoint, save and load through get_state_dict()"

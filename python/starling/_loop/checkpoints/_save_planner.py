@@ -1,4 +1,4 @@
-"""Lets torch.distributed.checkpoint store each worker's moments once.
+"""Lets torch.distributed.checkpoint store Starling's record and each worker's moments once.
 
 That package takes each entry of an optimizer's "state" from any one process, so every worker also
 lists its own under "moments". The process that is chosen to write an entry leaves out this
@@ -7,6 +7,7 @@ lost. Where these functions do not run, the checkpoint is only larger.
 """
 
 import collections
+import copy
 import dataclasses
 import itertools
 from collections.abc import Iterator
@@ -14,11 +15,48 @@ from typing import TYPE_CHECKING, Any
 
 import torch
 
-from starling._loop.checkpoints._load_planner import is_moment
+from starling import _nested
+from starling._loop.checkpoints._load_planner import ORIGIN, is_moment, is_record, records_in
 from starling._loop.model._parameters import local
 
 if TYPE_CHECKING:
     from torch.distributed.checkpoint import DefaultSavePlanner, SavePlan
+
+
+def _without_own_moments(record: dict[str, Any]) -> dict[str, Any]:
+    def copy_part(value: object) -> _nested.Container | None:
+        if not isinstance(value, dict):
+            return None
+        is_of_worker = "parameters" in value and "worker" in value
+        return {k: v for k, v in value.items() if not (is_of_worker and k == "moments")}
+
+    return dict(_nested.map_leaves(record, lambda leaf: leaf, copy_part))
+
+
+def without_repeated_records(state: dict[str, Any]) -> dict[str, Any]:
+    """A framework that saves by parameter name repeats a group's keys for each parameter."""
+    records = records_in(state)
+    if len({*map(id, records)}) == len(records):
+        return state
+    seen: set[int] = set()
+
+    def copy_container(value: object) -> _nested.Container | None:
+        if type(value) is list:
+            return value[:]
+        if not isinstance(value, dict) or is_record(value):
+            return None
+        result = copy.copy(value)
+        for key, item in value.items():
+            if not is_record(item) or isinstance(value.get("params"), list):
+                continue
+            if id(item) in seen:
+                del result[key]
+            elif ORIGIN in item:  # A site is one worker, whose moments the framework saves.
+                result[key] = _without_own_moments(item)
+            seen.add(id(item))
+        return result
+
+    return dict(_nested.map_leaves(state, lambda leaf: leaf, copy_container))
 
 
 def _are_equal(moment: object, entry: object) -> bool:

@@ -11,6 +11,7 @@ torch.distributed.checkpoint stores each key once. It therefore keeps one copy o
 share, such as DiLoCo's anchor, and each worker's own state.
 """
 
+import enum
 from collections.abc import Mapping
 from typing import Any
 
@@ -19,12 +20,14 @@ import torch
 from starling import _nested, _torch_internals, _warnings
 from starling._errors import ConfigError, RunError
 from starling._gpu._pieces import on_host
-from starling._loop.checkpoints import _load_planner, _save_planner
+from starling._loop.checkpoints import _load_planner, _record_age, _save_planner
 from starling._loop.engine._averaging import LocalModelBackup
 from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
-from starling._loop.model._parameters import checksum, local
+from starling._loop.model._optimizer_set import optimizers_in
+from starling._loop.model._optimizer_state import sum_of_moments
+from starling._loop.model._parameters import local
 from starling._loop.plan import _engine_state
 
 KEY = _load_planner.KEY
@@ -33,6 +36,7 @@ EDITS = _load_planner.EDITS
 LANES = _load_planner.LANES
 ORIGIN = _load_planner.ORIGIN
 PROPERTIES = _load_planner.PROPERTIES
+STEP_SOURCE = "step_source"  # only in a record that replaces an outdated one
 Record = dict[str, Any]
 
 _FORMAT_OF_RECORD = 1
@@ -46,6 +50,14 @@ _REQUIRED_KEYS = {
 }
 
 
+class StepSource(enum.Enum):
+    """How a training knows the step at which it begins."""
+
+    RECORD = "from a current record, or from the script"
+    OPTIMIZER = "from an outdated record, and the optimizer's count since"
+    UNKNOWN = "It has at most an outdated record's step."
+
+
 def place(session: Session) -> dict[str, int]:
     mesh = session.mesh
     sharded = session.parameters.sharded
@@ -55,6 +67,26 @@ def place(session: Session) -> dict[str, int]:
         "shard": mesh.rank_in_worker if sharded else 0,
         "shards": len(mesh.peer_groups) if sharded else 1,
     }
+
+
+def _shard_key(session: Session) -> str:
+    """A record for all of a model's optimizers fits no job in which each has its own."""
+    key = "shard {shard} of {shards}".format_map(place(session))
+    count = len(optimizers_in(session.optimizer))
+    return f"{key}, {count} optimizers" if count > 1 else key
+
+
+def bare_record(session: Session, steps: int, cause: str) -> Record:
+    """Returns a record with which the method starts from the model's weights, after `steps`."""
+    facts = session.facts
+    record: Record = {"method": facts.method, "workers": facts.workers, "steps": steps}
+    if not facts.replicated:
+        record["loss"] = cause
+    return record
+
+
+def prepare_distributed_saves() -> None:
+    _torch_internals.edit_saved_states(_save_planner.without_repeated_records)
 
 
 def _record(
@@ -110,25 +142,19 @@ def _local_if_tensor(value: object) -> object:
     return local(value) if isinstance(value, torch.Tensor) else value
 
 
-def sum_of_moments(torch_state: Mapping[str, Any]) -> float:
-    """Returns a checksum that tells one worker's optimizer state from another's."""
-    states = [state for state in torch_state["state"].values() if isinstance(state, Mapping)]
-    tensors = [v for state in states for v in state.values() if isinstance(v, torch.Tensor)]
-    return sum(checksum(tensor) for tensor in tensors if tensor.is_floating_point())
-
-
-def _check_flattening(session: Session) -> None:
-    """Refuses or warns if flatten_optimizer_state_dict would lose state that the method needs.
-
-    A flattened state is rebuilt from the torch optimizer's own keys, so without Starling's.
-    """
-    if session.optimizer is not None and session.facts.replicated:
-        return
-    problem = "flatten_optimizer_state_dict would lose Starling's state; leave it off"
-    # Release 0f58983e, which had only starling.Optimizer, left its torch optimizer alone.
-    if session.optimizer is None or session.options.is_module:
-        raise ConfigError(problem)
-    _warnings.warn(problem)
+def _is_left_out_when_flattened(session: Session) -> bool:
+    """Flattening repeats the record for each parameter, so nothing may copy it."""
+    if session.optimizer is None:
+        raise ConfigError("flatten_optimizer_state_dict would lose Starling's state; leave it off")
+    if session.facts.replicated:
+        return True
+    if _torch_internals.copies_state_dict():
+        _warnings.warn(
+            "flatten_optimizer_state_dict would lose Starling's state together with cpu_offload or "
+            "full_state_dict, so a resume will not be exact; leave one of them off"
+        )
+        return True
+    return False
 
 
 def state_dict(
@@ -142,9 +168,9 @@ def state_dict(
     session = stepper.session
     # Rank 0's state is loaded into every process's, which must therefore have the same keys.
     is_flattened, is_for_all = _torch_internals.state_dict_options()
-    if is_flattened:
-        _check_flattening(session)
+    if is_flattened and _is_left_out_when_flattened(session):
         return torch_state
+    prepare_distributed_saves()
     _torch_internals.before_load_plans(_load_planner.fit_to_checkpoint)
     record = _record(stepper, reconciler, backup)
     if not {"state", "param_groups"} <= torch_state.keys():  # The optimizer has a form of its own.
@@ -178,7 +204,7 @@ def state_dict(
             _save_planner.mark_duplicates, _save_planner.drop_duplicates
         )
     elif not replicated:
-        per_worker["sum_of_moments"] = sum_of_moments(torch_state)
+        per_worker["sum_of_moments"] = sum_of_moments(torch_state["state"])
     worker = f"worker {0 if replicated or is_for_all else record['worker']}"
     in_group = {
         "format": _FORMAT_IN_GROUP,
@@ -186,11 +212,10 @@ def state_dict(
         **{key: record[key] for key in _RUN_KEYS},
     }
     in_group |= {key: record[key] for key in _load_planner.OPTIONAL_KEYS if key in record}
+    weights = session.parameters.params
+    in_group[_load_planner.STAMP] = _record_age.make_stamp(steps, torch_state["state"], weights)
     if not (is_for_all and record["shards"] > 1):
-        in_group["shard {shard} of {shards}".format_map(record)] = {
-            "shared": shared,
-            worker: per_worker,
-        }
+        in_group[_shard_key(session)] = {"shared": shared, worker: per_worker}
     first, *others = torch_state["param_groups"]
     state = {**torch_state, "param_groups": [{**first, KEY: in_group}, *others]}
     return {**state, KEY: record} if at_top else state
@@ -202,7 +227,7 @@ def _check_format(saved: object, expected: int) -> None:
         raise ConfigError(f"the state has format {found}; this release reads {expected}")
 
 
-def _record_in(in_group: Mapping[str, Any], position: Mapping[str, int]) -> Record:
+def _record_in(in_group: Mapping[str, Any], session: Session) -> Record:
     """Returns this worker's record, else another worker's, else only the run's common fields."""
     run = {key: in_group[key] for key in (*_RUN_KEYS, "steps")}
     run[ORIGIN] = in_group.get(ORIGIN, "")
@@ -210,28 +235,55 @@ def _record_in(in_group: Mapping[str, Any], position: Mapping[str, int]) -> Reco
     run[EDITS] = in_group.get(EDITS)
     run[PROPERTIES] = in_group.get(PROPERTIES)
     run[LANES] = in_group.get(LANES)
-    shard = in_group.get("shard {shard} of {shards}".format_map(position), {})
+    if stamp := _record_age.stamp_of(in_group):
+        run["model_checksum"] = stamp.model_checksum
+    shard = in_group.get(_shard_key(session), {})
     # What a checkpoint lacks keeps the values of the optimizer that it was loaded into.
     current = {key: part for key, part in shard.items() if part["steps"] == run["steps"]}
     shared = current.pop("shared", None)
     if shared is None:
         return run
     fallback: Record = next(iter(current.values()), {})
-    per_worker: Record = current.get(f"worker {position['worker']}") or fallback
+    per_worker: Record = current.get(f"worker {session.plan.worker}") or fallback
     # Flattening a state_dict drops its empty dicts.
     engine = {**per_worker.get("engine", {}), **shared["engine"]}
     return {**run, **shared, "buffers": {}, **per_worker, "engine": engine}
 
 
-def split_state(state: object, session: Session) -> tuple[dict[str, Any], Record | None]:
-    """Returns the optimizer's plain state_dict, and Starling's record if there is one."""
+def in_first_group(state: Mapping[str, Any]) -> Any:
+    groups = state.get("param_groups")
+    return groups[0].get(KEY) if groups else None
+
+
+def without_record(state: Mapping[str, Any]) -> dict[str, Any]:
+    plain = {key: value for key, value in state.items() if key != KEY}
+    if groups := plain.get("param_groups"):
+        plain["param_groups"] = [{k: v for k, v in one.items() if k != KEY} for one in groups]
+    return plain
+
+
+def _in_place_of_outdated(session: Session, saved_at: int, steps_since: int) -> Record:
+    cause = (
+        f"the checkpoint was trained on without Starling after step {saved_at}, so the method "
+        "starts from its model"
+    )
+    record = bare_record(session, saved_at + steps_since, cause)
+    return record | {STEP_SOURCE: StepSource.OPTIMIZER if steps_since else StepSource.UNKNOWN}
+
+
+def split_state(
+    state: object, session: Session, last_record_id: int = 0
+) -> tuple[dict[str, Any], Record | None]:
+    """Returns the optimizer's plain state_dict, and Starling's record if there is one.
+
+    `last_record_id` identifies the record in this optimizer's latest state_dict.
+    """
     if not isinstance(state, Mapping):
         raise ConfigError(f"this is not the state_dict of an optimizer, but a {type(state)}")
-    torch_state = {key: value for key, value in state.items() if key != KEY}
-    groups = [dict(group) for group in torch_state.get("param_groups", ())]
-    in_group = groups[0].pop(KEY, None) if groups else None
-    if groups:
-        torch_state["param_groups"] = groups
+    torch_state = without_record(state)
+    in_group = in_first_group(state)
+    filled = _load_planner.take_filled(last_record_id if in_group is None else id(in_group))
+    in_group = filled or in_group
     if KEY in state:
         _check_format(state[KEY], _FORMAT_OF_RECORD)
         if missing := _REQUIRED_KEYS - state[KEY].keys():
@@ -241,6 +293,10 @@ def split_state(state: object, session: Session) -> tuple[dict[str, Any], Record
         return torch_state, None
     _check_format(in_group, _FORMAT_IN_GROUP)
     try:
-        return torch_state, _record_in(in_group, place(session))
+        # torch.distributed.checkpoint never gives a record to an optimizer without Starling.
+        age = None if filled else _record_age.steps_since(in_group, torch_state.get("state", {}))
+        if age is None:
+            return torch_state, _record_in(in_group, session)
+        return torch_state, _in_place_of_outdated(session, in_group["steps"], age)
     except (KeyError, TypeError, AttributeError) as error:
         raise ConfigError(f"the state is damaged: {error!r}") from error

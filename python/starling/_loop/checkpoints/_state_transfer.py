@@ -24,6 +24,7 @@ from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.lanes._lanes import LocalLane
 from starling._loop.model._bytes import digest_of, stream
 from starling._loop.model._optimizer_patch import StateDictMethods
+from starling._loop.model._optimizer_state import has_trained_moments
 from starling._loop.model._parameters import ignored, is_sharded, local
 from starling._loop.plan import _engine_state
 from starling._torch_internals import load_from_peer
@@ -194,6 +195,8 @@ class StateTransfer:
         self._has_warned = False
         self.is_downloading = False  # The state is partly this site's, and partly its donor's.
         self._lock = threading.Lock()  # Lanes call from threads of their own.
+        optimizer = self._session.optimizer
+        self._is_trained = stepper.steps > 0 or bool(optimizer and has_trained_moments(optimizer))
         self._check_for_lanes()
 
     def after_step(self) -> None:
@@ -304,6 +307,7 @@ class StateTransfer:
         state = {
             "auto": self._stepper.tuner and self._stepper.tuner.schedule.to_text(),
             "counters": {name: entries[name] for name in _engine_state.COUNTERS},
+            "is_trained": self._is_trained or self._stepper.steps > 0,
             "buffers": [*self._buffers().values()],
             "optimizer": optimizer_state if with_optimizer else {**optimizer_state, "state": {}},
             "share": [*map(_state_of, self._share)],
@@ -373,6 +377,12 @@ class StateTransfer:
             raise ConfigError(
                 f"share has {len(self._share)} objects here, and {len(state['share'])} at the "
                 "site that gives this one its model"
+            )
+        if self._is_trained and self._stepper.steps == 0 and not state.get("is_trained", True):
+            raise ConfigError(
+                "this site has loaded a trained model without its step, so another site's "
+                "untrained model would replace it. Give the checkpoint's step to "
+                "steps(total, start=step), and start all sites again"
             )
         _engine_state.restore(session.engine, state["counters"], whole=False)
         self._stepper.resume_at(session.local_engine.steps(), tokens=0)

@@ -152,6 +152,9 @@ class ElasticMembership(Membership, Communicator):
                 "the name at which the other sites reach it"
             )
         terms = exchange_layout.site_terms(self._agreement, lane.facts)
+        # Only where the sites all-reduce gradients does this option add a collective between them.
+        waived = [] if lane.facts.workers_are_equal else [Term.FIND_UNUSED]
+        equivalents = [{**self._agreement, term: not self._agreement[term]} for term in waived]
         return _engine.open_site(
             lane.engine_plan,
             self._plan.worker,
@@ -166,7 +169,12 @@ class ElasticMembership(Membership, Communicator):
             run_name=self._options.run_name or "",
             agreement=terms.values,
             descriptions={term.value: term.description for term in Term},
+            waived_terms={term.value for term in waived},
             settings=terms.digest_without_lanes,
+            equivalent_settings=[
+                exchange_layout.site_terms(agreement, lane.facts).digest_without_lanes
+                for agreement in equivalents
+            ],
             lanes=exchange_layout.count,
         )
 
@@ -174,6 +182,11 @@ class ElasticMembership(Membership, Communicator):
         self._total = total
         if self._agent is not None:
             self._agent.set_total(total)
+
+    @property
+    def total(self) -> int:
+        """The argument of steps(), or 0."""
+        return self._total
 
     @property
     def agent(self) -> Agent | None:

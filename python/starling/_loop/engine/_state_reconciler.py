@@ -31,6 +31,7 @@ class LoadedWeights:
         self._x = parameters.copy_to_host(record["parameters"])
         self._buffers = {k: v.to("cpu", copy=True) for k, v in record["buffers"].items()}
         self._checksums_of_workers = checksums_of_workers
+        self._model_checksum: float | None = record.get("model_checksum")
         self.checksums = [checksum(part) for part in parameters.views_of(self._x)]
         # Under method="auto", a checkpoint's model may be the last outer model.
         self._outer_checksums: list[float] = []
@@ -41,6 +42,11 @@ class LoadedWeights:
             self._outer_checksums = [
                 checksum(part.to(like.device, like.dtype)) for part, like in pairs
             ]
+
+    def was_saved_with_other_model(self, checksums: list[float]) -> bool:
+        """Beside an optimizer such as SGD, the model may be the only sign of an outdated record."""
+        saved = self._model_checksum
+        return saved is not None and not math.isclose(saved, sum(checksums), abs_tol=1e-9)
 
     def is_of_model(self, checksums: list[float]) -> bool:
         """Returns whether each tensor of a model is some worker's, or the mean of all."""
@@ -144,9 +150,17 @@ class StateReconciler:
         if loaded is None or self.checksums is None:
             return
         self.checksums = loaded.checksums
-        if is_certain or loaded.is_of_model(self._checksums()):
+        checksums = self._checksums()
+        is_other = loaded.was_saved_with_other_model(checksums)
+        if (is_certain and not is_other) or loaded.is_of_model(checksums):
             loaded.copy_to(self._session.parameters)
             self.checksums = None
+        elif is_other and self._session.mesh.is_first:
+            _warnings.warn(
+                f"Starling's state of step {self._stepper.steps} was saved with other weights, and "
+                "the run goes on from the loaded ones. If a job without Starling has trained them "
+                "since, give its step to steps(total, start=step)"
+            )
 
     def apply_script_changes(self) -> None:
         """Applies the script's changes to the model, before the model is saved or averaged."""

@@ -10,6 +10,7 @@ from starling._comm import _timeline
 from starling._errors import ConfigError
 from starling._gpu import _device
 from starling._loop.model import _optimizer_patch
+from starling._loop.model._optimizer_set import OptimizerSet
 from starling._loop.model._parameters import Groups, Parameters, local
 from starling._torch_internals import collectives, has_step_hooks
 
@@ -62,6 +63,7 @@ class InnerOptimizer:
         # next is in flight. Others may count steps or sum over tensors, and get one call per step.
         self.takes_parts = self._is_builtin and not has_step_hooks(optimizer)
         self.by_bucket = self.takes_parts and not parameters.sharded
+        self._skips_update = False
         self._unused: Collection[int] | None = None
         self._bucket_params: dict[range, list[list[torch.Tensor]]] = {}  # by bucket and group
         self._checks_left = 0  # updates that are still to be watched
@@ -83,7 +85,8 @@ class InnerOptimizer:
         """Refuses an optimizer that would undo the method, now or in its first steps."""
         if type(self._optimizer).__module__.startswith("torch.distributed.optim"):
             raise self._communication_error()
-        self._checks_left = 0 if self._is_builtin else 8
+        is_known = self._is_builtin or isinstance(self._optimizer, OptimizerSet)
+        self._checks_left = 0 if is_known else 8
 
     def check(self, updates_per_step: int) -> None:
         if updates_per_step > 1 and has_step_hooks(self._optimizer):
@@ -96,12 +99,31 @@ class InnerOptimizer:
         """Names the parameters that the next update skips, as Parameters.exposing takes them."""
         self._unused = unused
 
+    def set_idle(self, is_idle: bool) -> None:
+        """In an idle step torch's optimizers would only run their hooks, without gradients."""
+        self._skips_update = is_idle and self._is_builtin
+
     def step(self) -> None:
-        _optimizer_patch.update(self._optimizer)
+        if not self._skips_update:
+            _optimizer_patch.update(self._optimizer)
+
+    def update_model(self, lr_scale: float) -> None:
+        """Updates the model's own weights with their own gradients, outside the engine."""
+        groups = self._optimizer.param_groups
+        with _timeline.span(_timeline.OPTIMIZER), _scaled_rates(groups, lr_scale):
+            self._step_whole()
+
+    def _step_whole(self) -> None:
+        if self._checks_left:
+            self._checked_step()
+        else:
+            self.step()
 
     def _checked_step(self) -> None:
         """Steps, and refuses an optimizer that communicates or keeps master weights."""
-        probe = min(self._parameters.params, key=lambda p: (p.grad is None, p.numel() < 16))
+        own = {id(p) for group in self._optimizer.param_groups for p in group["params"]}
+        trained = [p for p in self._parameters.params if id(p) in own] or self._parameters.params
+        probe = min(trained, key=lambda p: (p.grad is None, p.numel() < 16))
         values = local(probe)
         before = values.clone()
         collectives_before = collectives()
@@ -135,10 +157,7 @@ class InnerOptimizer:
             parameters.exposing(offset, x, g, self._unused) as indices,
         ):
             if len(indices) == len(parameters.params):
-                if self._checks_left:
-                    self._checked_step()
-                else:
-                    self.step()
+                self._step_whole()
                 return
             if indices not in self._bucket_params:
                 self._bucket_params[indices] = [[] for _ in groups]

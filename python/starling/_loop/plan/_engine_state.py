@@ -25,7 +25,8 @@ OVERLAP_COUNTERS = _SHARED_OVERLAP_COUNTERS | {
     "algorithm/recent_norms",
 }
 # Vectors that are laid out as the parameters are, and can be split by parameter.
-BY_TENSOR = (ANCHOR, INTERVAL_START, "algorithm/outer_momentum", "algorithm/left_out")
+LEFT_OUT = "algorithm/left_out"  # error feedback
+BY_TENSOR = (ANCHOR, INTERVAL_START, "algorithm/outer_momentum", LEFT_OUT)
 _OUTER_STEP_ENTRIES = {
     f"algorithm/{name}"
     for name in "anchor due_step outer_momentum slow_momentum under_way under_way_round".split()

@@ -1,4 +1,4 @@
-"""Describes a site's frozen weights, so that sites can compare them and name one that differs."""
+"""Describes a site's weights, so that sites can compare them and name one that differs."""
 
 import dataclasses
 import hashlib
@@ -16,6 +16,7 @@ from starling._torch_internals import without_wrappers
 
 # Every change of the members stores the parts, so neighbours share one in a larger model.
 _MOST_PARTS = 1024
+_SAMPLED_TENSORS = 8
 _TAKEN_OVER = (
     "a site that joins takes over the run's, so its result is right only if it saves the whole "
     "model"
@@ -87,6 +88,17 @@ def _of_tensors(name: str, tensors: _NamedTensors, required: Collection[str]) ->
     is_required = any(part.is_required for part in parts)
     advice = _SAME_BASE if is_required else _TAKEN_OVER
     return Property(name, digest, is_required, advice, parts=parts)
+
+
+def of_initial_weights(parameters: Parameters) -> Property:
+    """Reads only the smallest tensors, since training changes all."""
+    smallest = sorted(parameters.of_worker, key=torch.Tensor.numel)[:_SAMPLED_TENSORS]
+    digest, _ = _digest_and_checksums([("", tensor) for tensor in smallest])
+    advice = (
+        "all take over those of the site that the run starts from, usually the first. If only one "
+        "has trained weights, load them at all sites, or give their step to steps(start=)"
+    )
+    return Property("the initial weights", digest, False, advice)
 
 
 def of_frozen(parameters: Parameters, unsaved: Collection[str]) -> list[Property]:

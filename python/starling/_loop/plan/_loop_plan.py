@@ -16,6 +16,7 @@ from starling._gpu import _device
 from starling._loop.model import _parameters
 from starling._loop.model._in_place import InPlaceParameters, InPlaceParametersWithGradients
 from starling._loop.model._inner_optimizer import InnerOptimizer
+from starling._loop.model._optimizer_set import optimizers_in
 from starling._loop.model._shard_layout import unwrapped_name
 from starling._loop.model._shards import SumOverShards
 from starling._loop.plan import _auto_request, _script_timeout
@@ -47,6 +48,10 @@ def _weight_decays(groups: _parameters.Groups) -> list[float | None]:
 def learning_rate(group: dict[str, Any]) -> float:
     """Returns a group's rate, or an unused 1.0 if the torch optimizer chooses its own rates."""
     return 1.0 if group.get("lr") is None else float(group["lr"])
+
+
+def _is_sgd(optimizer: torch.optim.Optimizer) -> bool:
+    return any("SGD" in kind.__name__ for kind in type(optimizer).__mro__)
 
 
 def _half_types(params: Sequence[torch.Tensor]) -> list[str]:
@@ -94,6 +99,7 @@ class Plan:
     ) -> None:
         self._options = options
         self.worker, sites = _worker_and_site_count(mesh, options)
+        self.listed_workers = sites or mesh.workers
         has_group = options.group is not None
         has_inner = optimizer is not None or options.gradients_only
         self.has_inner = has_inner
@@ -144,7 +150,7 @@ class Plan:
             saves_gpu_memory=saves_memory,
             narrow_vectors=False,
             rehearse=mesh.is_first,
-            inner_is_sgd=any("SGD" in kind.__name__ for kind in type(optimizer).__mro__),
+            inner_is_sgd=optimizer is not None and all(map(_is_sgd, optimizers_in(optimizer))),
             # Few 16-bit weights move in a step, and a message needs many exchanges to carry that.
             keeps_all_errors=parameters.has_half and self.asked.leaves_memory_to_recipe,
             half_types=_half_types(parameters.params),
@@ -168,6 +174,8 @@ class Plan:
                 'method="auto" chooses no interval with process_group=, train.sync_seconds or '
                 f"another algorithm, so mixing.every_steps stays {self.facts.every_steps}"
             )
+        if len(optimizers_in(optimizer)) > 1:
+            self._check_with_several_optimizers()
         if options.process_group is not None:
             self._check_with_process_group()
         if self.inner and self.facts.workers > 1 and not (self.facts.replicated or options.legacy):
@@ -257,6 +265,20 @@ class Plan:
                 "the trained parameters have several types, so all gradients travel in float32, "
                 'where DDP sends each in its own; choose with set={"mixing.precision": "BF16"} or '
                 '"F32"'
+            )
+
+    def _check_with_several_optimizers(self) -> None:
+        """They update the model before the engine's step, which must not need the gradient."""
+        facts = self.facts
+        if facts.clip_norm > 0:
+            raise ConfigError(
+                "with site= and several optimizers, clip the gradients in the script, and not with "
+                "train.grad_clip_norm"
+            )
+        if not (facts.has_outer_step or facts.defers_update):
+            raise ConfigError(
+                'with site=, several optimizers need method="auto", DiLoCo, local SGD or plain '
+                "allreduce, because other methods mix before the update"
             )
 
     def _check_with_process_group(self) -> None:

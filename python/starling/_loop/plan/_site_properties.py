@@ -18,8 +18,9 @@ import torch
 from starling import _warnings
 from starling._comm._terms import FrameworkReport, Part, Property
 from starling._errors import ConfigError
+from starling._loop.model._optimizer_set import optimizers_in
 from starling._loop.model._parameters import Groups, Parameters
-from starling._loop.plan._frozen_properties import adapter_configs, of_frozen
+from starling._loop.plan._frozen_properties import adapter_configs, of_frozen, of_initial_weights
 
 _LONGEST_VALUE = 160
 # With other values of these, the same weights of an adapter compute something else.
@@ -27,6 +28,10 @@ _ADAPTER_SCALING = {"alpha", "alpha_pattern", "lora_alpha", "scaling", "use_rslo
 _ADAPTER_ORIGIN = {"auto_mapping", "base_model_name_or_path", "inference_mode", "peft_version"}
 _ADAPTER_ORIGIN |= {"revision", "target_modules"}  # The tensors' names cover the latter.
 _OPTIMIZER_IMPLEMENTATION = {"capturable", "differentiable", "foreach", "fused"}
+_SAME_SPLIT = (
+    "give all sites the same dataset, seed and split_epochs. If their examples per step differ, "
+    "list those in the sites' order, as in split_epochs=[64, 32]"
+)
 _UNLESS_INTENDED = "unless that is intended, give all sites the same"
 
 
@@ -107,7 +112,8 @@ def _of_optimizer(
 ) -> list[Property]:
     defaults = optimizer.defaults if optimizer else {}
     names = {"lr", *defaults} - _OPTIMIZER_IMPLEMENTATION
-    properties = [of_setting("the optimizer", type(optimizer).__name__)] if optimizer else []
+    classes = [type(one).__name__ for one in optimizers_in(optimizer)]
+    properties = [of_setting("the optimizer", classes)] if classes else []
     for name in sorted(names):
         default = defaults.get(name, "")
         values = [group.get(f"initial_{name}", group.get(name, "")) for group in groups]
@@ -203,9 +209,12 @@ class SiteProperties:
             of_setting("the learning rate's schedule", [*map(_settings_of_scheduler, schedulers)]),
             *self._framework_report.properties,
         ]
+        if step == 0:
+            found.append(of_initial_weights(parameters))
         by_name = {one.name: one for one in found}
         for one in by_name.values():
             if one.is_required:
                 _compare_with_checkpoint(one, self._required)
         self._required = _required_values(by_name.values())
-        return list(by_name.values())
+        split = self._framework_report.epoch_split  # A resume may change it.
+        return [*by_name.values(), of_setting("split_epochs", split, _SAME_SPLIT, is_required=True)]

@@ -36,6 +36,7 @@ class StepMode:
         self.profiler: Profiler | None = None  # while profile() records
         self._profile_hooks: list[RemovableHandle] = []
         self.dropped_gradients = 0  # steps so far with an overflow, or made by `skip`
+        self.follows_forward = False  # whether the model has run since the last step
         self._syncs = True  # False in no_sync()
         self._sends_in_backward = False
         self.join(None)
@@ -170,8 +171,12 @@ class StepMode:
         if is_training:
             self._on_forward()
 
+    def note_forward(self) -> None:
+        self.follows_forward = True
+
     def _on_forward(self) -> None:
         """Runs before each forward pass that records gradients."""
+        self.note_forward()
         if self.profiler is not None:
             self.profiler.add(_timeline.FORWARD)
         if self._stepper.phase is not Phase.IDLE:
@@ -218,20 +223,33 @@ class StepMode:
         """Implements the script's step(). The arguments are GradScaler's."""
         session = self._session
         stepper = self._stepper
+        self._prepare_update()
+        with session.abort_on_error():
+            self._update(scale, found_inf)
+            session.parameters.write()
+        stepper.after_script_step()
+        self._sends_in_backward = False
+        self.follows_forward = False
+
+    def before_own_update(self) -> None:
+        """Precedes an update that an optimizer makes outside the engine. `step` must follow."""
+        if self._stepper.phase is not Phase.BEGUN:
+            self._prepare_update()
+
+    def _prepare_update(self) -> None:
+        session = self._session
+        stepper = self._stepper
         if stepper.phase is Phase.AVERAGED:
             raise RunError("step() was called inside averaged(), where the model is the average")
         session.check_usable()
         self._reconcile_before_step()
         session.plan.check_optimizer(session.groups())
         stepper.set_lrs()
+        if stepper.is_idle:  # zero_grad() may have left zeros, with which Adam would still move.
+            session.parameters.drop_gradients()
         if stepper.phase is not Phase.IDLE:
             session.parameters.read_for_step()
         self._begin()
-        with session.abort_on_error():
-            self._update(scale, found_inf)
-            session.parameters.write()
-        stepper.after_script_step()
-        self._sends_in_backward = False
 
     def _reconcile_before_step(self) -> None:
         self._reconciler.grow()
@@ -260,6 +278,7 @@ class StepMode:
             if session.plan.inner is not None:
                 unused = self._guards.unused_in_update(stepper.next_bucket > 0, self._active)
                 session.plan.inner.set_unused(unused)
+                session.plan.inner.set_idle(stepper.is_idle)
             self._end_in_engine()
             if not self._session.facts.workers_are_equal:
                 session.average_buffers(stepper.steps)

@@ -171,6 +171,11 @@ class DeferredUpdateMode(_BucketedMode):
                 return  # The mean has overflowed, so all skip the update.
         self._session.local_engine.deferred_update()
 
+    def before_own_update(self) -> None:
+        super().before_own_update()
+        if self._stepper.phase is not Phase.REDUCED:
+            self._reduce()
+
     def skip(self) -> None:
         self._session.check_usable()
         self._session.parameters.drop_gradients()
@@ -209,3 +214,4 @@ class GradientsOnlyMode(DeferredUpdateMode):
             self._reduce()
         self._stepper.after_step_without_engine()
         self._syncs = False
+        self.follows_forward = False

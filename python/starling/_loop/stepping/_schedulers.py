@@ -11,6 +11,7 @@ from starling._errors import ConfigError
 from starling._loop.checkpoints._state_transfer import check_share
 from starling._loop.engine._session import Session
 from starling._loop.model import _optimizer_patch
+from starling._loop.model._optimizer_set import optimizers_in
 from starling._loop.model._parameters import Groups
 
 _SCHEDULER_TYPES = _torch_internals.Scheduler, lr_scheduler.ReduceLROnPlateau
@@ -27,13 +28,13 @@ def _outermost(groups: Groups) -> list[object]:
     return [obj for obj in schedulers if id(obj) not in nested_ids]
 
 
-def find(session: Session) -> list[object]:
-    """Returns the optimizer's schedulers, or none if sites could not match or send their states."""
-    found = _outermost(session.groups())
+def _find(session: Session, groups: Groups) -> list[object]:
+    """Returns the groups' schedulers, or none if sites could not match or send their states."""
+    found = _outermost(groups)
     if len(found) > 1:
         found.clear()
         gc.collect()  # Sites would differ in their garbage.
-        found = _outermost(session.groups())
+        found = _outermost(groups)
     named = {type(scheduler).__name__: scheduler for scheduler in found}
     if len(named) == len(found):
         with contextlib.suppress(ConfigError):
@@ -45,14 +46,19 @@ def _is_scheduler_of(groups: Groups, candidate: object) -> bool:
     """Whether it is a torch scheduler of these groups, or a framework's wrapper of one."""
     if not isinstance(candidate, _SCHEDULER_TYPES):
         candidate = getattr(candidate, "scheduler", None)
-    return (
-        isinstance(candidate, _SCHEDULER_TYPES)
-        and _groups_of(getattr(candidate, "optimizer", None)) is groups
+    return isinstance(candidate, _SCHEDULER_TYPES) and _has_any_of(
+        groups, getattr(candidate, "optimizer", None)
     )
 
 
-def _groups_of(optimizer: object) -> object:
-    return getattr(_optimizer_patch.unwrapped(optimizer), "param_groups", None)
+def _has_any_of(groups: Groups, optimizer: object) -> bool:
+    """A container of optimizers has their groups in a list of its own."""
+    own = getattr(_optimizer_patch.unwrapped(optimizer), "param_groups", None)
+    return isinstance(own, list) and not {*map(id, own)}.isdisjoint(map(id, groups))
+
+
+def _groups_by_optimizer(session: Session) -> list[Groups]:
+    return [one.param_groups for one in optimizers_in(session.optimizer)] or [session.groups()]
 
 
 def among(groups: Groups, share: Iterable[object]) -> list[object]:
@@ -62,11 +68,12 @@ def among(groups: Groups, share: Iterable[object]) -> list[object]:
 
 
 def with_schedulers(session: Session, share: Iterable[object]) -> list[object]:
-    """Adds the optimizer's schedulers where a worker may skip steps, unless `share` has one."""
+    """Adds each optimizer's schedulers where a worker may skip steps, unless `share` has one."""
     objects = check_share(share, is_sent=False)
-    has_scheduler = any(_is_scheduler_of(session.groups(), shared) for shared in objects)
-    if session.facts.needs_steps and not has_scheduler:
-        objects += find(session)
+    for groups in _groups_by_optimizer(session):
+        has_scheduler = any(_is_scheduler_of(groups, shared) for shared in objects)
+        if session.facts.needs_steps and not has_scheduler:
+            objects += _find(session, groups)
     return objects
 
 
@@ -77,15 +84,18 @@ def _may_schedule(groups: Groups, candidate: object) -> bool:
     held = list(getattr(candidate, "__dict__", {}).values())
     held += [item for value in held if isinstance(value, list | tuple) for item in value]
     return any(
-        value is groups or _groups_of(value) is groups or _is_scheduler_of(groups, value)
+        value is groups or _has_any_of(groups, value) or _is_scheduler_of(groups, value)
         for value in held
     )
 
 
-def warn_if_unshared(session: Session, share: list[object]) -> None:
-    groups = session.groups()
+def _lacks_scheduler(groups: Groups, share: list[object]) -> bool:
     has_scheduler = any("initial_lr" in group for group in groups)  # Schedulers add that key.
-    if has_scheduler and not any(_may_schedule(groups, shared) for shared in share):
+    return has_scheduler and not any(_may_schedule(groups, shared) for shared in share)
+
+
+def warn_if_unshared(session: Session, share: list[object]) -> None:
+    if any(_lacks_scheduler(groups, share) for groups in _groups_by_optimizer(session)):
         _warnings.warn(
             "the learning rate's scheduler is not in share=, so at a site that joins or returns it "
             "would begin anew; write steps(total, share=[scheduler])"

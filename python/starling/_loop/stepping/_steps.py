@@ -83,6 +83,11 @@ def _check_end(membership: ElasticMembership) -> None:
     raise RunError(f"{why}, so its model is not the run's; the other sites have that")
 
 
+def check_total(total: object) -> None:
+    if isinstance(total, bool) or not isinstance(total, int | float) or not 0 <= total <= math.inf:
+        raise ConfigError(f"steps() takes the number of steps of the whole run, not {total!r}")
+
+
 def steps(
     stepper: Stepper,
     reconciler: StateReconciler,
@@ -95,8 +100,6 @@ def steps(
     """Checks the arguments at once, and returns an iterator over the numbers of the steps."""
     session = stepper.session
     session.check_usable()
-    if isinstance(total, bool) or not isinstance(total, int | float) or not 0 <= total <= math.inf:
-        raise ConfigError(f"steps() takes the number of steps of the whole run, not {total!r}")
     objects = check_share(share, is_sent=session.facts.is_elastic)
     interval = TimedInterval(stepper, total, objects)
 

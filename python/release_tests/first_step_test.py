@@ -1,0 +1,123 @@
+"""Where steps() begins after a checkpoint that a job without Starling has saved."""
+
+import copy
+import functools
+import io
+import itertools
+import sys
+import unittest
+
+import starling
+import torch
+from apis import APIS, adamw, told, wrap
+from site_jobs import sites
+from workers import assert_same, flat, loss, net, on, train
+
+
+def sgd(model):
+    return torch.optim.SGD(model.parameters(), 0.01, 0.9)
+
+
+def loaded(make, states=None):
+    model = net()
+    optimizer = make(model)
+    if states:
+        model.load_state_dict(states[0])
+        optimizer.load_state_dict(copy.deepcopy(states[1]))
+    return model, optimizer
+
+
+def after_plain_steps(make, count, states=None):
+    model, optimizer = loaded(make, states)
+    for step in range(count):
+        optimizer.zero_grad()
+        loss(model, step, rank=0).backward()
+        optimizer.step()
+    return model.state_dict(), optimizer.state_dict()
+
+
+def steps_of(loop, total, **options):
+    made = []
+    train(*loop[:2], loop.api.steps(total, **options), made.append)
+    return made
+
+
+class OneJobTest(unittest.TestCase):
+    @on(2)
+    def test_the_script_or_else_the_optimizer_tells_it(self):
+        for api, method in itertools.product(APIS, ["allreduce", "diloco"]):
+            for make, start, first in (adamw, None, 9), (adamw, 0, 0), (adamw, 10, 10), (sgd, 9, 9):
+                loop = wrap(api, *loaded(make, after_plain_steps(make, 9)), method)
+                self.assertEqual(steps_of(loop, 12, start=start), [*range(first, 12)])
+                self.assertEqual(steps_of(loop, 14, start=start), [12, 13])
+                sampler = starling.Sampler(loop.api, range(99), 1, shuffle=False)
+                self.assertEqual(next(iter(sampler)), [14 + 49 * loop.api.worker])
+
+    @on(2)
+    def test_it_is_zero_with_a_warning_where_no_count_fits(self):
+        model, optimizer = loaded(adamw)
+        train(model, optimizer, range(2))  # an earlier stage of this job
+        others = [loaded(make, after_plain_steps(make, 9)) for make in (adamw, sgd)]
+        for pair in (model, optimizer), *others:
+            with told("steps() counts from 0, although"):
+                self.assertEqual(steps_of(wrap("DataParallel", *pair, "diloco"), 3), [0, 1, 2])
+
+    @on(2)
+    def test_an_outdated_record_is_dropped_also_without_a_stamp(self):
+        for api, has_stamp in itertools.product(APIS, [True, False]):
+            model, optimizer = loaded(adamw)
+            steps_of(wrap(api, model, optimizer, "diloco"), 3)
+            state = optimizer.state_dict()
+            if not has_stamp:
+                del state["param_groups"][0]["starling"]["stamp"]
+            states = after_plain_steps(adamw, 6, (model.state_dict(), state))
+            model, optimizer = loaded(adamw, states)
+            weights = flat(model)
+            loop = wrap(api, model, optimizer, "gossip")
+            if loop.api.worker == 0:
+                assert_same(model, weights, 0)
+            with told("trained on without Starling after step 3"):
+                self.assertEqual(steps_of(loop, 11), [9, 10])
+
+    @on(1)
+    def test_a_wrong_start_is_refused(self):
+        loop = wrap("DataParallel", *loaded(adamw), "diloco")
+        for start in -1, 1.5, True, "3":
+            self.assertRaisesRegex(starling.ConfigError, "start is", loop.api.steps, 9, start=start)
+        steps_of(loop, 2)
+        self.assertRaisesRegex(starling.ConfigError, "already trained", loop.api.steps, 9, start=5)
+
+
+class SitesTest(unittest.TestCase):
+    def of_second_site(self, prepare):
+        """Returns what it prints and raises beside an untrained site."""
+
+        def job(site):
+            sys.stderr = io.StringIO()
+            pair = prepare() if site else loaded(sgd)
+            options = {"site": run.folder(site), "set": {"min_workers": 2}}
+            try:
+                steps_of(wrap("DataParallel", *pair, "auto", **options), 4)
+            except starling.ConfigError as error:
+                return str(error)
+            return sys.stderr.getvalue()
+
+        with sites(2) as run:
+            for site in 0, 1:
+                run.start(str(site), 1, functools.partial(job, site))
+            return run.results("1")[0]
+
+    def test_trained_moments_without_a_step_are_not_replaced(self):
+        said = self.of_second_site(lambda: loaded(sgd, after_plain_steps(sgd, 9)))
+        self.assertIn("untrained model would replace it", said)
+
+    def test_trained_weights_alone_are_named(self):
+        def only_weights():
+            model, _ = loaded(sgd, after_plain_steps(sgd, 9))
+            return model, sgd(model)
+
+        self.assertIn("in the initial weights", self.of_second_site(only_weights))
+
+
+if __name__ == "__main__":
+    unittest.main()
