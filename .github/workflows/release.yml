@@ -1,4 +1,4 @@
-# Publishes the manylinux wheel, the sdist and the manual of a tag (CONTRIBUTING.md).
+# Publishes the manylinux wheel, the sdist and the manual of a tag (docs/build_and_ci.md).
 # This workflow has not run yet. Only actionlint has checked it.
 name: Release
 

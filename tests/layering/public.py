@@ -1,4 +1,4 @@
-"""Holds the table of public headers and labels in docs/plugins.md to the BUILD files.
+"""Holds the table of public headers and labels in docs/plugin_reference.md to the BUILD files.
 
 The table may gain a header only if a plug-in's template needs it.
 """
@@ -9,7 +9,7 @@ import re
 
 from tests.layering import rules
 
-PAGE = "docs/plugins.md"
+PAGE = "docs/plugin_reference.md"
 DEPRECATED = "tools/deprecated/table.bzl"
 TEMPLATES = "tools/new_plugin/"
 # What the releases made public. The first is left out, because it had no internal headers yet.

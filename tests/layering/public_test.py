@@ -31,7 +31,7 @@ def problems(entries, check=public.documented, more=()):
         (root / path).parent.mkdir(parents=True, exist_ok=True)
         (root / path).write_text(text, encoding="utf-8")
     found = check(rules.Tree(str(root)))
-    return [problem.removeprefix("docs/plugins.md:1: ") for problem in found]
+    return [problem.removeprefix(f"{public.PAGE}:1: ") for problem in found]
 
 
 class PublicTest(unittest.TestCase):

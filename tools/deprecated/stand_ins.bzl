@@ -57,7 +57,7 @@ def stand_ins(name, hdrs):
         advice = "it is internal now" if old == new else "use @starling" + new
         common = {
             "name": stand_in(old),
-            "deprecation": "@starling%s is a label of release 4f9cbba; %s (docs/plugins.md)" % (old, advice),
+            "deprecation": "@starling%s is a label of release 4f9cbba; %s (docs/upgrade.md)" % (old, advice),
             "tags": ["manual"],
         }
         if old.endswith("_proto") and not old.endswith("_cc_proto"):
