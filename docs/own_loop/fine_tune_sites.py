@@ -4,9 +4,11 @@ torchrun --nproc_per_node=2 fine_tune_sites.py sites/b.example --text=input.txt 
 
 The same command joins a run, returns to it, and resumes it. After --minutes or SIGTERM this site
 saves and leaves. A file named STOP in --output_dir makes all sites save and stop in one step.
+The sites divide each epoch. If they differ in processes or batch size, pass --split_epochs.
 """
 
 import argparse
+import json
 import math
 import time
 from pathlib import Path
@@ -51,6 +53,12 @@ def main() -> None:
     parser.add_argument("--lr", type=float, default=2e-4)
     parser.add_argument("--min_workers", type=int, default=2)
     parser.add_argument("--minutes", type=float, default=math.inf, help="this job's time limit")
+    parser.add_argument(
+        "--split_epochs",
+        type=json.loads,
+        default=True,
+        help="true for equal sites, their examples per step as in [8,4], or false to read all",
+    )
     args = parser.parse_args()
     deadline = time.monotonic() + 60 * args.minutes
 
@@ -84,6 +92,7 @@ def main() -> None:
         eval_dataset=rows[-args.validation :],
         method=args.method,
         site=args.site,
+        split_epochs=args.split_epochs,
         set=settings,
     )
     trainer.add_callback(Limits(trainer, deadline))

@@ -274,6 +274,7 @@ def fine_tune(name, *flags):
     sys.argv = [str(SCRIPT), *flags, "--model=tiny", "--text=text", "--length=8", "--lr=0.01"]
     sys.argv += ["--method=methods/sparseloco"]
     sys.argv += ["--every_steps=4", "--save_steps=16", "--validation=8"]
+    sys.argv += [f"--split_epochs={list(PROCESSES_IN_STORY)}"]
     with open(f"{name}.out", "a", buffering=1) as sys.stdout:
         runpy.run_path(str(SCRIPT), run_name="__main__")
     sys.stdout = sys.__stdout__

@@ -85,7 +85,9 @@ class SlurmLab:
         self.follow_page("starling examples")
         two_labs_inputs.write(self.folder)
         script = self.folder / "two_labs.py"
-        script.write_text(PACE + script.read_text())
+        # Lab b has twice the processes, so both list their examples per step, as the page says.
+        text = script.read_text().replace("split_epochs=True", "split_epochs=[8, 16]")
+        script.write_text(PACE + text)
 
     def submit(self) -> None:
         self._job = self.follow_page("sbatch ").split()[-1]

@@ -50,7 +50,7 @@ class Run:
             command += [f"--nproc_per_node={_PROCESSES[site]}", str(_SCRIPT), "site"]
             command += [f"--text={args.text}", f"--model={args.model}", "--output_dir=out"]
             command += [f"--steps={args.steps}", f"--save_steps={args.steps}"]
-            command += ["--method=methods/sparseloco", "--every_steps=8"]
+            command += ["--method=methods/sparseloco", "--every_steps=8", "--split_epochs=false"]
             variables = {"HF_HOME": str(cache), "HF_HUB_OFFLINE": "1", "OMP_NUM_THREADS": "1"}
             self._seen[site] = len(self.net.log(site))
             self.jobs[site] = self.net.start(site, command, variables)
