@@ -54,6 +54,22 @@ class OneJobTest(unittest.TestCase):
                 self.assertEqual(next(iter(sampler)), [14 + 49 * loop.api.worker])
 
     @on(2)
+    def test_a_finished_run_makes_no_step(self):
+        for api, method in itertools.product(APIS, ["allreduce", "diloco"]):
+            loop = wrap(api, *loaded(adamw, after_plain_steps(adamw, 9)), method)
+            with told("steps() goes on at step 9"):
+                self.assertEqual(steps_of(loop, 9), [])
+
+    @on(2)
+    def test_start_wins_over_an_outdated_record(self):
+        for api, make, start in itertools.product(APIS, [adamw, sgd], [0, 1]):
+            model, optimizer = loaded(make)
+            steps_of(wrap(api, model, optimizer, "diloco"), 3)
+            states = after_plain_steps(make, 6, (model.state_dict(), optimizer.state_dict()))
+            loop = wrap(api, *loaded(make, states), "diloco")
+            self.assertEqual(steps_of(loop, 4, start=start), [*range(start, 4)])
+
+    @on(2)
     def test_it_is_zero_with_a_warning_where_no_count_fits(self):
         model, optimizer = loaded(adamw)
         train(model, optimizer, range(2))  # an earlier stage of this job
@@ -89,12 +105,12 @@ class OneJobTest(unittest.TestCase):
 
 
 class SitesTest(unittest.TestCase):
-    def of_second_site(self, prepare):
+    def of_second_site(self, prepare, untrained=lambda: loaded(sgd)):
         """Returns what it prints and raises beside an untrained site."""
 
         def job(site):
             sys.stderr = io.StringIO()
-            pair = prepare() if site else loaded(sgd)
+            pair = prepare() if site else untrained()
             options = {"site": run.folder(site), "set": {"min_workers": 2}}
             try:
                 steps_of(wrap("DataParallel", *pair, "auto", **options), 4)
@@ -117,6 +133,16 @@ class SitesTest(unittest.TestCase):
             return model, sgd(model)
 
         self.assertIn("in the initial weights", self.of_second_site(only_weights))
+
+    def test_also_if_only_a_row_of_the_largest_of_many_tensors_was_trained(self):
+        def deep(change):
+            model = torch.nn.Sequential(net(), *(torch.nn.LayerNorm(3) for _ in range(4))).double()
+            with torch.no_grad():
+                model[0][0].weight[7] += change
+            return model, sgd(model)
+
+        said = self.of_second_site(lambda: deep(1), lambda: deep(0))
+        self.assertIn("in the initial weights", said)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 """A model with several optimizers at sites."""
 
+import contextlib
 import functools
 import itertools
 import unittest
@@ -145,6 +146,33 @@ class SeveralOptimizersTest(unittest.TestCase):
 
         with sites(2) as run:
             at_both(run, compare)
+
+    def test_no_site_applies_the_overflow_of_another(self):
+        def train_scaled(site, one, around_backward):
+            scaler = torch.amp.GradScaler("cpu")
+            for step in one.model.steps(3):
+                before = flat(one.model)
+                factor = torch.inf if site == step == 1 else 1
+                with around_backward():
+                    scaler.scale(loss(one.model, step, site) * factor).backward()
+                for optimizer in one.optimizers:
+                    scaler.step(optimizer)
+                    optimizer.zero_grad()
+                scaler.update()
+                self.assertEqual(torch.equal(flat(one.model), before), step == 1)
+            one.model.close()
+            return flat(one.model)
+
+        def compare(site, script):
+            one = script(two_adams, "methods/allreduce")
+            weights = train_scaled(site, one, contextlib.nullcontext)
+            one = script(two_adams, "methods/allreduce")
+            with self.assertRaisesRegex(starling.RunError, "GradScaler must see the sites' mean"):
+                train_scaled(site, one, one.model.no_sync)
+            return weights
+
+        with sites(2) as run:
+            assert_same(*at_both(run, compare), 0)
 
     def test_refusals(self):
         def refuse(_, script):

@@ -1,5 +1,6 @@
 """With split_epochs, an epoch is one pass of all sites together."""
 
+import contextlib
 import functools
 import itertools
 import random
@@ -7,7 +8,8 @@ import unittest
 import warnings
 
 import starling
-from apis import told
+from apis import adamw, told
+from fake_times import pretend
 from framework_jobs import BATCH, PER_STEP, Job
 from framework_site_cases import FRAMEWORKS, PROCESSES, at_both, in_each
 from site_jobs import sites
@@ -77,7 +79,7 @@ class SamplerTest(unittest.TestCase):
     @on(2)
     def test_bad_shares_are_refused(self):
         run = starling.Optimizer(net(), "methods/diloco")
-        for shares in 2, "11", [], [1, 0], [1.5, 1], [True, True], [3, 5]:
+        for shares in 2, "11", [], [1, 0], [1.5, 1], [True, True], [3, 5], [1], [1, 1, 1]:
             with self.assertRaisesRegex(starling.ConfigError, "split_epochs"):
                 starling.Sampler(run, range(9), 2, split_epochs=shares)
         self.assertEqual(starling.Sampler(run, range(9), 2, split_epochs=True).steps_per_epoch, 3)
@@ -93,6 +95,57 @@ class SamplerTest(unittest.TestCase):
 
         with sites(2) as run:
             at_both(run, "job", job, (1, 1))
+
+    def test_sites_compare_each_of_their_samplers(self):
+        def job(site, options):
+            model = net()
+            optimizer = starling.Optimizer(model, "methods/diloco", site=options["site"])
+            for examples in 99 + site, 9:
+                starling.Sampler(optimizer, range(examples), 2, split_epochs=True)
+            refused = self.assertRaisesRegex(starling.Error, "100 examples")
+            with refused if site else contextlib.nullcontext():
+                train(model, optimizer, optimizer.steps(3))
+
+        with sites(2) as run:
+            at_both(run, "job", job, (1, 1))
+
+    def test_one_that_is_created_in_the_loop_ends_idling_and_warns(self):
+        def job(site, options):
+            pretend(exchange_steps=0.7, slowness=1 + 2 * site)
+            model = starling.DataParallel(net(), method="auto", **options)
+            optimizer = adamw(model)
+            made = []
+
+            def after(step):
+                made.append(step)
+                if step == 49:
+                    with told("sites compare split_epochs only when they join"):
+                        starling.Sampler(model, range(99), 2, split_epochs=True)
+
+            train(model, optimizer, model.steps(70), after)
+            return made
+
+        with sites(2) as run:
+            _, slow = at_both(run, "job", job, (1, 1))
+        self.assertLess(slow.index(49), 49)
+        self.assertEqual(slow[-21:], [*range(49, 70)])
+
+    def test_a_loop_of_whole_epochs_without_it_is_told_once(self):
+        def job(_, options):
+            model = net()
+            optimizer = starling.Optimizer(model, "methods/diloco", **options)
+            counts = []
+            for total, chosen in (7, {}), (9, {"split_epochs": False}), (12, {}):
+                batches = iter(starling.Sampler(optimizer, range(6), 2, **chosen))
+                steps = (step for step, _ in zip(optimizer.steps(total), batches, strict=False))
+                with warnings.catch_warnings(record=True) as caught:
+                    warnings.simplefilter("always")
+                    train(model, optimizer, steps)
+                counts.append(sum("True to the Sampler" in str(one.message) for one in caught))
+            return counts
+
+        with sites(2) as run:
+            self.assertEqual(at_both(run, "job", job, (1, 1)), [[0, 0, 1]] * 2)
 
 
 if __name__ == "__main__":

@@ -84,3 +84,4 @@ class FrameworkReport:
     # loaded. The names are without those of wrappers.
     unsaved_weights: frozenset[str] = frozenset()
     epoch_split: str = ""  # how the sites divide an epoch, if they do
+    sampler_splits: frozenset[str] = frozenset()  # the same for each starling.Sampler

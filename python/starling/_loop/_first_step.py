@@ -36,7 +36,7 @@ def _inferred(
     step = first.stepper.steps
     counted = max(map(_counted_step, optimizers), default=0)
     warning = ""
-    if step < counted < total:  # A larger count is that of another run, such as a pre-training.
+    if step < counted <= total:  # A larger count is that of another run, such as a pre-training.
         step = counted
         warning = (
             f"steps() goes on at step {step}, by the loaded optimizer's count of updates. To begin "
@@ -71,6 +71,9 @@ def settle(
     if first.step_source is StepSource.RECORD and (start or 0) <= step:
         return
     target = _inferred(trainings, optimizers, total) if start is None else int(start)
+    if start is None and target == 0:
+        return
     for training in trainings:
-        if target and training.stepper.steps != target:
+        steps = training.stepper.steps
+        if steps < target or (steps > target and training.step_source is not StepSource.RECORD):
             training.start_at(target)

@@ -10,6 +10,7 @@ from typing import Any, cast
 
 import torch
 
+from starling._errors import RunError
 from starling._loop._training import Training
 from starling._loop.checkpoints import _saved_state
 from starling._loop.engine._stepper import Phase
@@ -61,12 +62,24 @@ class _OptimizerCalls:
             return None
         with torch.enable_grad():
             loss = closure() if closure else None
+        if found_inf is not None:
+            self._check_scaler_has_seen_mean()
         with torch.no_grad():
             training.mode.before_own_update()
             if not (found_inf or training.stepper.is_idle):
                 self._update(scale)
         training.after_update(self._optimizer)
         return loss
+
+    def _check_scaler_has_seen_mean(self) -> None:
+        """A later all-reduce would bring in the other sites' overflows, and mix their scales."""
+        training = self._training
+        is_unreduced = training.stepper.phase in (Phase.IDLE, Phase.BEGUN)
+        if training.session.facts.defers_update and is_unreduced:
+            raise RunError(
+                "with several optimizers at a site, GradScaler must see the sites' mean gradient; "
+                "make the last backward pass of each step outside no_sync()"
+            )
 
     def _update(self, scale: torch.Tensor | None) -> None:
         session = self._training.session

@@ -22,6 +22,13 @@ def _is_share(value: object) -> bool:
     return isinstance(value, int | numpy.integer) and not isinstance(value, bool) and int(value) > 0
 
 
+def warn_of_whole_epochs(where: str) -> None:
+    _warnings.warn(
+        "each site reads all examples in an epoch, so further sites do not shorten it. "
+        f"Pass split_epochs=True {where} to divide the examples, or False to keep this"
+    )
+
+
 class EpochSplit:
     """The sites' shares. They are fixed, because a schedule needs its length before sites meet."""
 
@@ -32,7 +39,10 @@ class EpochSplit:
         self._has_warned = False
 
     @classmethod
-    def from_option(cls, option: object, site: int, sites: int) -> "EpochSplit | None":
+    def from_option(
+        cls, option: object, site: int, sites: int, may_grow: bool = True
+    ) -> "EpochSplit | None":
+        """With `may_grow`, the option may also have shares for sites that are added later."""
         if option is None or option is False:
             return None
         shares = [1] * sites if option is True else option
@@ -40,6 +50,10 @@ class EpochSplit:
             raise ConfigError(
                 "split_epochs is True, False or a list of each site's examples per step, not "
                 f"{option!r}"
+            )
+        if len(shares) != sites and not may_grow:
+            raise ConfigError(
+                f"split_epochs={option!r} needs one share for each of this job's {sites} workers"
             )
         if site >= len(shares):
             raise ConfigError(f"split_epochs={option!r} has no share for site {site}")

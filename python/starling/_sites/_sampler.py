@@ -3,6 +3,7 @@
 import dataclasses
 import itertools
 import math
+import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from typing import TypeVar
 
@@ -12,9 +13,12 @@ from starling import _warnings
 from starling._errors import ConfigError
 from starling._loop._site_handle import SiteHandle
 from starling._loop._training_mixin import TrainingMixin
-from starling._sites._epoch_split import BatchPart, EpochSplit
+from starling._sites._epoch_split import BatchPart, EpochSplit, warn_of_whole_epochs
 
 _Batch = TypeVar("_Batch")
+
+# How the samplers of each run divide their epochs. Sites must agree on all of them.
+_splits: "weakref.WeakKeyDictionary[TrainingMixin, set[str]]" = weakref.WeakKeyDictionary()
 
 
 def check_count(name: str, value: object, least: int = 1) -> None:
@@ -107,8 +111,9 @@ class Sampler:
         for step in optimizer.steps(total):
             batch = next(batches)
 
-    Each site or worker passes over all examples, from a place of its own in their common order, and
-    divides them among its processes. There is no state to save or share.
+    With `split_epochs`, the sites or workers make each pass together. Otherwise each passes over
+    all examples, from a place of its own in their common order. A site or worker divides its
+    examples among its processes. There is no state to save or share.
 
     Args:
         run: The `starling.Optimizer` or `starling.DataParallel` whose steps count.
@@ -120,7 +125,8 @@ class Sampler:
             processes fills it with the pass's first examples.
         batches_per_step: How many a process accumulates in each step.
         split_epochs: Divides each pass among the sites or workers, as for `starling.hf.Trainer`.
-            This site then has no idle steps.
+            This site then has no idle steps. Create such a sampler before the loop, so that sites
+            can compare it. With None, a site whose loop has a whole number of epochs is warned.
 
     Attributes:
         steps_per_epoch: The steps of one pass, rounded up.
@@ -136,7 +142,7 @@ class Sampler:
         shuffle: bool = True,
         drop_last: bool = False,
         batches_per_step: int = 1,
-        split_epochs: bool | Sequence[int] = False,
+        split_epochs: bool | Sequence[int] | None = None,
     ) -> None:
         if not isinstance(run, TrainingMixin) or not isinstance(dataset, Sized):
             raise ConfigError(
@@ -148,7 +154,10 @@ class Sampler:
         check_count("seed", seed, least=0)
         self._handle = SiteHandle(run)
         self._run = run
-        split = EpochSplit.from_option(split_epochs, run.worker, self._handle.listed_workers)
+        workers = self._handle.listed_workers
+        may_grow = self._handle.facts.is_elastic
+        split = EpochSplit.from_option(split_epochs, run.worker, workers, may_grow)
+        self._warns_of_epochs = split_epochs is None and workers > 1
         self._epoch_sampler = EpochBatchSampler(
             examples=len(dataset),
             batch_size=batch_size,
@@ -167,7 +176,9 @@ class Sampler:
         self.steps_per_epoch = math.ceil(len(self._epoch_sampler) / batches_per_step)
         if split is not None:
             self._handle.forbid_idle_steps()
-            self._handle.report(epoch_split=self._epoch_sampler.describe_split())
+            splits = _splits.setdefault(run, set())
+            splits.add(self._epoch_sampler.describe_split())
+            self._handle.report(sampler_splits=frozenset(splits))
 
     def _from_this_step(self) -> Iterator[list[int]]:
         if self._handle.has_lost_step():
@@ -204,7 +215,15 @@ class Sampler:
             if has_jumped(previous_step, step):
                 batches = start()
             previous_step = step
-            split = self._epoch_sampler.split
-            if split and self._handle.is_in_site_loop and self._handle.rank_in_worker == 0:
-                split.warn_of_absent_sites(self._run.members)
+            if self._handle.is_in_site_loop and self._handle.rank_in_worker == 0:
+                self._warn_of_coverage()
             yield next(batches)
+
+    def _warn_of_coverage(self) -> None:
+        """Says once that an epoch leaves out examples, or has each of them at every site."""
+        if split := self._epoch_sampler.split:
+            split.warn_of_absent_sites(self._run.members)
+        total = self._handle.total_steps
+        if self._warns_of_epochs and total and total % self.steps_per_epoch == 0:
+            self._warns_of_epochs = False
+            warn_of_whole_epochs("to the Sampler")

@@ -10,7 +10,7 @@ from starling._comm._terms import Property, Term
 from starling._errors import ConfigError
 from starling._loop._data_parallel import DataParallel
 from starling._loop._site_handle import SiteHandle
-from starling._sites._epoch_split import EpochSplit
+from starling._sites._epoch_split import EpochSplit, warn_of_whole_epochs
 from starling._sites._sampler import EpochBatchSampler, check_count
 
 
@@ -145,10 +145,7 @@ class Site:
     def warn_of_whole_epochs(self) -> None:
         """Is called where the script counts epochs."""
         if self._warns_of_epochs and dist.get_rank() == 0:
-            _warnings.warn(
-                "each site reads all examples in an epoch, so further sites do not shorten it. "
-                "Pass split_epochs=True beside site= to divide the examples, or False to keep this"
-            )
+            warn_of_whole_epochs("beside site=")
         self._warns_of_epochs = False
 
     def warn_of_absent_sites(self) -> None:

@@ -43,7 +43,7 @@ class AutoTuner:
         self._restart_timer()
         self._needs_every_step = False
         self._total: float = math.inf
-        self._may_idle = False
+        self.allows_idling = False  # by the script
         self._trained_steps = 0  # by this worker since the last mixing
         self._reported: object = None
 
@@ -54,8 +54,11 @@ class AutoTuner:
 
     def enter_loop(self, total: float, may_idle: bool) -> None:
         self._total = total
-        self._may_idle = may_idle and self._session.options.site is not None
-        self._session.membership.set_never_idles(not may_idle)
+        self.set_allows_idling(may_idle)
+
+    def set_allows_idling(self, allows_idling: bool) -> None:
+        self.allows_idling = allows_idling
+        self._session.membership.set_never_idles(not allows_idling)
 
     @property
     def _has_reports(self) -> bool:
@@ -84,7 +87,8 @@ class AutoTuner:
 
     def _accepts_idling(self) -> bool:
         has_refused = self._needs_every_step or self._worker in self._sites_that_never_idle()
-        return self._may_idle and not has_refused
+        is_site = self._session.options.site is not None
+        return is_site and self.allows_idling and not has_refused
 
     def restore(self, schedule: AutoSchedule | None, step: int, has_own_progress: bool) -> None:
         """Takes the state of a checkpoint or of a peer. Without one it measures anew."""

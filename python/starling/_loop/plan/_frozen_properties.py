@@ -10,13 +10,12 @@ from typing import Any
 import torch
 
 from starling._comm._terms import Part, Property
-from starling._loop.model._bytes import read_bytes
+from starling._loop.model._bytes import digest_of, read_bytes
 from starling._loop.model._parameters import Parameters, is_sharded
 from starling._torch_internals import without_wrappers
 
 # Every change of the members stores the parts, so neighbours share one in a larger model.
 _MOST_PARTS = 1024
-_SAMPLED_TENSORS = 8
 _TAKEN_OVER = (
     "a site that joins takes over the run's, so its result is right only if it saves the whole "
     "model"
@@ -52,6 +51,10 @@ def _base_model_ids(model: torch.nn.Module) -> set[int]:
     return ids
 
 
+def _whole(tensor: torch.Tensor) -> torch.Tensor:
+    return tensor.full_tensor() if is_sharded(tensor) else tensor.data
+
+
 def _digest_and_checksums(tensors: _NamedTensors) -> tuple[str, list[int]]:
     """Returns the digest of all tensors, and a checksum of each, from one reading."""
     digest = hashlib.sha256()
@@ -63,7 +66,7 @@ def _digest_and_checksums(tensors: _NamedTensors) -> tuple[str, list[int]]:
 
     for _, tensor in tensors:
         checksums.append(0)
-        read_bytes([tensor.full_tensor() if is_sharded(tensor) else tensor.data], add)
+        read_bytes([_whole(tensor)], add)
     return digest.hexdigest()[:8], checksums
 
 
@@ -91,9 +94,8 @@ def _of_tensors(name: str, tensors: _NamedTensors, required: Collection[str]) ->
 
 
 def of_initial_weights(parameters: Parameters) -> Property:
-    """Reads only the smallest tensors, since training changes all."""
-    smallest = sorted(parameters.of_worker, key=torch.Tensor.numel)[:_SAMPLED_TENSORS]
-    digest, _ = _digest_and_checksums([("", tensor) for tensor in smallest])
+    """Reads every tensor, since an earlier training may have changed only a few of them."""
+    digest = digest_of(map(_whole, parameters.of_worker))[:8]
     advice = (
         "all take over those of the site that the run starts from, usually the first. If only one "
         "has trained weights, load them at all sites, or give their step to steps(start=)"

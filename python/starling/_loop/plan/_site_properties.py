@@ -173,8 +173,14 @@ class SiteProperties:
     def __init__(self, framework_report: FrameworkReport) -> None:
         self._framework_report = framework_report
         self._required: dict[str, str] = {}  # of the loaded checkpoint, and then of this job
+        self._is_described = False
 
     def set_framework_report(self, report: FrameworkReport) -> None:
+        if self._is_described and report.sampler_splits != self._framework_report.sampler_splits:
+            _warnings.warn(
+                "sites compare split_epochs only when they join, so nothing checks that this "
+                "Sampler's examples are disjoint from theirs. Create it before the loop"
+            )
         self._framework_report = report
 
     def to_text(self) -> str:
@@ -216,5 +222,7 @@ class SiteProperties:
             if one.is_required:
                 _compare_with_checkpoint(one, self._required)
         self._required = _required_values(by_name.values())
-        split = self._framework_report.epoch_split  # A resume may change it.
+        self._is_described = True
+        report = self._framework_report
+        split = sorted({report.epoch_split, *report.sampler_splits})  # A resume may change it.
         return [*by_name.values(), of_setting("split_epochs", split, _SAME_SPLIT, is_required=True)]

@@ -112,11 +112,12 @@ def steps(
 
     def plan(step: int) -> Iteration:
         idle_members = tuner.idle_members(step) if tuner else []
+        may_idle = tuner is not None and tuner.allows_idling
         return Iteration(
             step=step,
             is_common=interval.before(step),
             is_last=step + 1 >= total or session.membership.do_all_stop,
-            is_idle=session.plan.worker in idle_members and idling.is_allowed,
+            is_idle=session.plan.worker in idle_members and may_idle,
             may_have_absent_members=skips_iterations,
             absent_members=idle_members if skips_iterations else [],
         )
