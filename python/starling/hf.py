@@ -11,7 +11,7 @@ import transformers
 from transformers.trainer_utils import get_last_checkpoint
 
 from starling import _config, _loader_workers, _torch_internals, _worker_files
-from starling._comm._script_collectives import warn_of_option
+from starling._comm._script_collectives import leave_to_adapter, warn_of_option
 from starling._errors import ConfigError
 from starling._frameworks import _accelerate_fsdp, _hf_checkpoints
 from starling._frameworks._accelerator import averaged_for, in_place_of_ddp, warn_if_dispatched
@@ -69,6 +69,7 @@ _SITE_EXPECTS = [
 
 
 def _warn_of_options_that_synchronize(trainer: "Trainer") -> None:
+    leave_to_adapter("_maybe_log_save_evaluate", "_track_num_input_tokens")
     args = trainer.args
     facts = TrainingHandle(trainer._optimizer()).facts
     if facts.every_steps == 1 or facts.workers == 1 or args.process_index > 0:

@@ -30,8 +30,12 @@ _OPTIONS_BY_METHOD = {
     "ModelCheckpoint.on_train_batch_end()": "ModelCheckpoint's train_time_interval",
     "DataLoaderDispatcher.__iter__()": "dispatch_batches",
 }
-# The adapters warn of these before the first step.
-_KNOWN_TO_ADAPTERS = {"_fetch_batches", "_maybe_log_save_evaluate", "_track_num_input_tokens"}
+_known_to_adapters: set[str] = set()
+
+
+def leave_to_adapter(*functions: str) -> None:
+    """Names functions of a framework whose collectives its adapter warns of before training."""
+    _known_to_adapters.update(functions)
 
 
 def _is_of_framework(frame: types.FrameType) -> bool:
@@ -82,7 +86,7 @@ class ScriptCollectiveCheck:
         if options:
             self._callers.add("option")
             self._option = options[0]
-        elif _KNOWN_TO_ADAPTERS.intersection(functions):
+        elif _known_to_adapters.intersection(functions):
             self._callers.add("known")
         elif functions and functions[-1] not in _ON_REQUEST:
             self._callers.add("option")

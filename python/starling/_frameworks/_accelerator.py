@@ -8,6 +8,7 @@ import torch
 from torch.nn.parallel import DistributedDataParallel
 
 from starling import _warnings
+from starling._comm._script_collectives import leave_to_adapter
 from starling._errors import RunError
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
@@ -65,6 +66,7 @@ def warn_if_dispatched(
     """Warns if process 0 dispatches batches during local steps, and returns whether it does."""
     if not any(kind.__name__ == "DataLoaderDispatcher" for kind in type(loader).__mro__):
         return False
+    leave_to_adapter("_fetch_batches")
     has_local_steps = any(TrainingHandle(run).facts.every_steps > 1 for run in runs)
     if has_local_steps and accelerator.is_main_process:
         _warnings.warn(
