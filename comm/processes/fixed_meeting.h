@@ -1,11 +1,11 @@
-// How the workers of backend "tcp" find each other, if the run needs all of them:
+// The rendezvous of backend "tcp" for a run that needs all of its workers:
 //
 //   ASSIGN_OR_RETURN(auto meeting, FixedMeeting::Open(options));
 //   ASSIGN_OR_RETURN(Gathering gathering, meeting->Join());
 //
-// Worker 0 leads, and begins when all have come. If the identities of two do not fit, all are
-// turned away. Runs that go on without some workers agree on their members through a store
-// (comm/live).
+// Worker 0 coordinates, and starts the run once all workers have connected. If two identities are
+// incompatible, the rendezvous fails for all. Fault-tolerant runs agree on their members through a
+// store instead (comm/live).
 #ifndef COMM_PROCESSES_FIXED_MEETING_H_
 #define COMM_PROCESSES_FIXED_MEETING_H_
 
@@ -23,20 +23,20 @@ namespace starling {
 class FixedMeeting {
  public:
   struct Options {
-    // All workers of the run share this directory. In it lie the run's secret, which only the user
-    // can read, and a file that says where worker 0 listens.
+    // All workers of the run share this directory. It holds the run's shared secret, which only the
+    // user can read, and a file with worker 0's address.
     std::string directory;
     int worker = 0;
     int workers = 1;  // how many the run has
 
-    // At which of this machine's addresses to listen. 0.0.0.0 stands for all of them, since nobody
-    // knows by which one the others can reach it.
+    // The address to listen on. The default is all interfaces, because a worker cannot know which
+    // one its peers can reach.
     std::string host = "0.0.0.0";
     absl::Duration patience = absl::Minutes(10);
-    bool awaits_absent_workers = false;  // whether the wait for them outlasts `patience`
+    bool awaits_absent_workers = false;  // whether to keep waiting after `patience`
 
-    // Returns whether the run has ended without this worker. Join asks at every beat, and then
-    // returns CANCELLED. May be null.
+    // Returns whether the run has ended without this worker. Join polls it every `beat`, and
+    // returns CANCELLED if so. May be null.
     std::function<bool()> is_over;
     absl::Duration beat = absl::Milliseconds(100);
 
@@ -44,22 +44,22 @@ class FixedMeeting {
     Network network;
 
     // What workers must agree on, in any encoding. If that of `worker` has other bytes, `misfit`
-    // returns why the two cannot train together, or "" if they can. Both must come to the same
-    // decision. If it is null, all fit.
+    // returns why the two cannot train together, or "" if they can. Both workers must reach the
+    // same decision. If it is null, all are compatible.
     std::string identity;
     std::function<std::string(int worker, const std::string& identity)> misfit;
   };
 
   // Begins to listen: at the site's port, or at one that the system picks and that it publishes in
-  // the directory. Only who has the secret gets a word in. Errors name the file or the port. A
-  // process must not fork afterwards.
+  // the directory. Connections must authenticate with the shared secret. Errors name the file or
+  // the port. A process must not fork afterwards.
   static absl::StatusOr<std::unique_ptr<FixedMeeting>> Open(Options options);
 
   virtual ~FixedMeeting() = default;
 
-  // Waits for all workers. Call it once, and start the channel that it returns without delay. If
-  // they do not come for so long as `patience`, this returns UNAVAILABLE and names who is missing.
-  // Returns FAILED_PRECONDITION if this worker does not fit, or has the keys of another run.
+  // Waits for all workers. Call it once, and start the channel that it returns without delay. After
+  // the timeout `patience`, this returns UNAVAILABLE and names the missing workers. Returns
+  // FAILED_PRECONDITION if this worker is incompatible, or has the keys of another run.
   virtual absl::StatusOr<Gathering> Join() = 0;
 };
 

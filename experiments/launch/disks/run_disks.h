@@ -1,9 +1,9 @@
 // Lets a run with fixed members checkpoint and resume although its processes do not share a disk.
 //
-// A worker's state stays on its own disk. The lowest process on each disk is its keeper, and has a
-// copy of the run's record: logs, manifests and summary. The lead sends the logs ahead of each
-// manifest, so whoever has a checkpoint can lead later. Keepers prune only once the lead has
-// committed.
+// A worker's state stays on its own disk. The process of the lowest rank on each disk (its
+// "keeper") holds a copy of the run's logs, manifests and summary. Rank 0 (the "lead") sends the
+// logs ahead of each manifest, so any disk with a checkpoint can host rank 0 in a resume. A keeper
+// deletes old checkpoints only after rank 0 has committed the new one.
 #ifndef EXPERIMENTS_LAUNCH_DISKS_RUN_DISKS_H_
 #define EXPERIMENTS_LAUNCH_DISKS_RUN_DISKS_H_
 
@@ -26,8 +26,8 @@
 
 namespace starling {
 
-// All processes call the functions in the order in which they stand here, unless they are the
-// lead's. Errors name the worker, and are DEADLINE_EXCEEDED if it gives no sign of life.
+// All processes call the functions in the order of their declarations, except those marked for the
+// lead. Errors name the worker, and are DEADLINE_EXCEEDED if its heartbeats stop.
 class RunDisks {
  public:
   // Finds out who shares a disk, and returns null if all do. `group` must outlive the result.
@@ -45,8 +45,8 @@ class RunDisks {
   // first, so its directory is then stale or of another history. Nothing is written.
   absl::Status Propose(const std::optional<ResumePoint>& resume);
 
-  // Opens the keepers' directories at that checkpoint. Fetches the logs if the lead was away, and
-  // brings frozen weights to the disks that lack them.
+  // Opens the keepers' directories at that checkpoint. Fetches the logs that the lead lacks, and
+  // copies frozen weights to the disks that lack them.
   absl::Status Open(const std::optional<ResumePoint>& resume);
 
   // On another disk than the lead's, replaces the lead's paths in `start` by this process's.
@@ -57,7 +57,7 @@ class RunDisks {
   const std::optional<ResumePoint>& resumed() const { return resumed_; }
 
   // In the lead: installs `committed` unless it is null, and sends the new bytes of the logs and
-  // then that. It waits for nobody, and a keeper that cannot write ends the group.
+  // then the manifest. It does not block, and a keeper that cannot write aborts the process group.
   absl::Status Commit(const SavedStep* committed);
 
   // Completes the last checkpoint, the logs and the lead's summary on each disk.

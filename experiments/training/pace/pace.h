@@ -1,6 +1,7 @@
-// A pace says which steps a worker takes in a lap, which is the interval between two points at
-// which all workers can evaluate, save a checkpoint or stop (optim/worker.h). Workers go in
-// lockstep (lockstep.h), or with train.sync_seconds each at its own pace (own_pace.h).
+// Schedules a worker's local steps within a synchronization interval (a "lap"). Between two
+// intervals, all workers can evaluate, save a checkpoint or stop (optim/worker.h). Workers take
+// equally many steps (lockstep.h), or with train.sync_seconds as many as fit into that time
+// (own_pace.h).
 #ifndef EXPERIMENTS_TRAINING_PACE_PACE_H_
 #define EXPERIMENTS_TRAINING_PACE_PACE_H_
 
@@ -16,8 +17,8 @@
 
 namespace starling {
 
-// The methods of the same names of the run's monitor (experiments/monitor/monitor.h). A rehearsal
-// has no monitor, and leaves them empty.
+// The methods of the same names of the run's monitor (experiments/monitor/monitor.h). A dry run has
+// no monitor, and leaves them empty.
 struct PaceCalls {
   std::function<absl::Status(int worker, int64_t step, const StepReport&)> report;
   std::function<void(int64_t step)> end_lap;
@@ -28,10 +29,10 @@ class Pace {
  public:
   virtual ~Pace() = default;
 
-  // Takes the lap that begins at `position` (experiments/plan/pace/position.h) of a run that ends
-  // at `end`, and returns the position after it. All members call this together. `lr` is the
-  // optimizer's. Before a step is chosen, `pause` may delay it. It is told where the run would be
-  // if all kept up with this worker.
+  // Trains the interval that begins at `position` (experiments/plan/pace/position.h) of a run that
+  // ends at `end`, and returns the position after it. All members call this together. `lr` is the
+  // optimizer's. Before a step is chosen, `pause` may delay it. Its argument is the run's position
+  // if all workers were as far as this one.
   absl::StatusOr<int64_t> Lap(int64_t position, int64_t end, double lr,
                               absl::FunctionRef<void(int64_t position)> pause,
                               absl::FunctionRef<absl::Status(const StepInfo&)> step);
@@ -42,7 +43,7 @@ class Pace {
   // Whether the last step of a lap must be reported before the lap can end.
   virtual bool reports_laps() const = 0;
 
-  // Whether something that comes every `every` steps is due after the step, which ends a lap.
+  // Whether an event with a period of `every` steps is due after this last step of a lap.
   virtual bool IsDueAfter(const StepInfo& info, int64_t every) const = 0;
 
   // The most steps that this worker may take in the run.
