@@ -417,6 +417,9 @@ absl::Status Monitor::ReportEvaluation(int64_t step, Split split, const Evaluati
     record.values.emplace_back(tag + "/perplexity", *evaluation.perplexity);
   if (evaluation.bleu) record.values.emplace_back(tag + "/bleu", *evaluation.bleu);
   if (evaluation.mrr) record.values.emplace_back(tag + "/mrr", *evaluation.mrr);
+  if (evaluation.gradient_norm) {
+    record.values.emplace_back("train/gradient_norm", *evaluation.gradient_norm);
+  }
   if (evaluation.hits_at_10) {
     record.values.emplace_back(tag + "/hits_at_10", *evaluation.hits_at_10);
   }

@@ -327,6 +327,25 @@ absl::Status CheckSecondGradient(const Plan& plan) {
                    " its passes depend on other workers; leave that out"));
 }
 
+// Any worker must be able to compute the whole model's gradient on any training example.
+absl::Status CheckGradientNorm(const Plan& plan, const TextLocations& locations) {
+  if (!plan.config.train().has_gradient_norm_examples()) return absl::OkStatus();
+  const std::pair<bool, absl::string_view> obstacles[] = {
+      {!plan.second_gradient.ok(), plan.second_gradient.message()},
+      {plan.facts.solves_layers || plan.facts.deals_units,
+       "this algorithm's workers compute no gradient of the whole model"},
+      {plan.dataset->spec().is_stream || plan.dataset->graph() != nullptr ||
+           AsJoined(*plan.dataset) != nullptr,
+       "it takes neither a stream, nor a graph, nor private data"},
+      {!plan.personalization.local.empty(), "local parameters have no average"}};
+  for (const auto& [applies, cause] : obstacles) {
+    if (!applies) continue;
+    const std::string field = "train.gradient_norm_examples";
+    return ProblemsStatus({{field, absl::StrCat(field, ": ", cause)}}, locations);
+  }
+  return absl::OkStatus();
+}
+
 // Notes how much memory compressed mixing takes (optim/known_copies.h), if that is much.
 void AddNoteOnCopies(Plan* plan) {
   if (plan->compressor == nullptr || plan->topology == nullptr) return;
@@ -451,6 +470,7 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
   ASSIGN_OR_RETURN(plan->personalization,
                    PlanPersonalization(config, plan->layout, *plan->dataset, plan->assignment,
                                        locations, &plan->notes));
+  RETURN_IF_ERROR(CheckGradientNorm(*plan, locations));
   if (!plan->personalization.local.empty()) {
     SharedNorms norms(plan->personalization.local);
     RETURN_IF_ERROR(parts.evaluated()->VisitState(&norms));

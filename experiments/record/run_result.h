@@ -49,6 +49,8 @@ struct Evaluation {
   // weighted by the numbers of targets, because predictions on private data are not pooled.
   bool user_scores_are_means = false;
 
+  std::optional<double> gradient_norm = {};  // with train.gradient_norm_examples
+
   // Returns what a target other than a loss is compared with: the accuracy or, if edges are
   // predicted, the mean reciprocal rank. NaN if there is neither.
   double score() const { return accuracy.value_or(mrr.value_or(std::nan(""))); }

@@ -203,6 +203,7 @@ starling_library(
         "//experiments/training/checkpoint",
         "//experiments/training/checkpoint:frozen_weights",
         "//experiments/training/checkpoint:run_start_cc_proto",
+        "//experiments/training/gradient:gradient_norm",
         "//experiments/training/gradient:second_gradient",
         "//experiments/training/gradient:step_gradient",
         "//experiments/training/measure:average_model",

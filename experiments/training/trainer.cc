@@ -19,6 +19,7 @@
 #include "experiments/record/target.h"
 #include "experiments/training/check_layouts.h"
 #include "experiments/training/checkpoint/frozen_weights.h"
+#include "experiments/training/gradient/gradient_norm.h"
 #include "experiments/training/gradient/step_gradient.h"
 #include "experiments/training/layer_problems.h"
 #include "experiments/training/measure/evaluation_plan.h"
@@ -246,6 +247,11 @@ absl::StatusOr<std::optional<Evaluation>> Trainer::Evaluate(int64_t steps_done, 
   average_->SetFresh(statistics_->Fresh(steps_done));
   auto evaluated = evaluator_->Evaluate(split, split == Split::kTest || train.validation_bleu());
   if (evaluated.ok() && continues) RETURN_IF_ERROR(average_->ContinueFromAverage());
+  if (evaluated.ok() && evaluated->has_value() && train.has_gradient_norm_examples()) {
+    ASSIGN_OR_RETURN(
+        (*evaluated)->gradient_norm,
+        GradientNorm(*plan_, average_->replicas(), model_.parts.model.get(), average_->values()));
+  }
   average_->Release();
   const absl::Status bound = model_.parts.model->Bind(model_.x, model_.g);
   ASSIGN_OR_RETURN(std::optional<Evaluation> evaluation, std::move(evaluated));

@@ -164,6 +164,8 @@ constexpr FieldChange kChanges[] = {
     {5, kAdded, "built_in.OverlappedDilocoConfig.bfloat16_state", ""},
     {5, kAdded, "built_in.OverlappedDilocoConfig.spike_factor", ""},
     {5, kAdded, "built_in.OverlappedDilocoConfig.row_weights", ""},
+    {5, kAdded, "Sweep.task_axis", ""},
+    {5, kAdded, "Train.gradient_norm_examples", ""},
 };
 
 }  // namespace

@@ -111,3 +111,18 @@ starling_library(
         "//optim:item_visitor",
     ],
 )
+
+starling_library(
+    name = "gradient_norm",
+    deps = [
+        "//core:buffer",
+        "//core:status",
+        "//core/device:arena",
+        "//core/ops",
+        "//core/random",
+        "//experiments/plan",
+        "//experiments/training:collectives",
+        "//models:model",
+        "//optim:item_visitor",
+    ],
+)

@@ -22,7 +22,7 @@ EvaluatorOptions EvaluatorOptionsOf(const Plan& plan) {
   if (train.has_evaluate_each_worker()) options.each_worker = train.evaluate_each_worker();
   options.seed = plan.config.seed();
   options.raw_sample = train.raw_worker_sample();
-  options.keep_average = train.continue_from_average();
+  options.keep_average = train.continue_from_average() || train.has_gradient_norm_examples();
   if (!plan.personalization.test.of_worker.empty()) {
     options.own_validation = &plan.personalization.validation;
     options.own_test = &plan.personalization.test;
