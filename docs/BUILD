@@ -2,6 +2,7 @@ exports_files(
     [
         "clusters.md",
         "compatibility.md",
+        "methods/demuon.py",
         "methods/tracking.py",
         "models.md",
         "results.md",
@@ -56,7 +57,7 @@ filegroup(
 
 filegroup(
     name = "combinations",
-    srcs = ["combinations.md", "methods/tracking.py"],
+    srcs = ["combinations.md", "methods/demuon.py", "methods/tracking.py"],
     visibility = ["//python/release_tests:__pkg__"],
 )
 

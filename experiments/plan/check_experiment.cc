@@ -145,8 +145,10 @@ std::vector<Misfit> MisfitsOf(const AlgorithmFacts& needs, const Topology& topol
                              : "that are doubly stochastic (rows and columns sum to one)",
            " do not have that: use another topology, e.g. \"exponential\"");
   } else if (!facts.rows_sum_to_one && !needs.directed_ok) {
+    const bool is_users = config.algorithm().name() == kPythonPart;
     refuse("that are doubly stochastic (rows and columns sum to one)",
-           " only have columns that do: use algorithm \"sgp\", which takes them");
+           absl::StrCat(" only have columns that do: use algorithm \"sgp\", which takes them",
+                        is_users ? ", or set directed_ok = True if yours is a push-sum" : ""));
   }
   constexpr char kStatic[] =
       " are not: use one of \"ring\", \"torus\", \"hypercube\", \"complete\"";

@@ -522,10 +522,81 @@ TEST_P(AlgorithmConformanceTest, RepeatsItselfWhereClaimed) {
   }
 }
 
+// Returns the bytes of a run's vectors by the facts, and those of push-sum's weights beside them.
+std::pair<double, double> ClaimedBytes(const TestRun& run, const AlgorithmFacts& facts) {
+  std::vector<int> everyone(run.workers());
+  std::iota(everyone.begin(), everyone.end(), 0);
+  const Layout layout = TestLayout(1, run.type);
+  const Compressor* const compressor = run.mixing.compressor;
+  double model_bytes = 0;  // in one step
+  const auto bytes_in = [&](int64_t step) {
+    double sum = 0;
+    for (const TensorInfo& tensor : layout.tensors) {
+      if (compressor != nullptr) sum += compressor->Bytes(tensor, run.type);
+      if (facts.exchange.bytes) sum += facts.exchange.bytes(tensor, run.type, step);
+    }
+    return sum > 0 ? sum : 8.0 * static_cast<double>(layout.size);
+  };
+  // Every worker sends to the others of its groups, or to those that it has an edge to.
+  const auto traffic = [&](const MixingRound& round) {
+    if (!facts.exchange.groups_as_edges && (compressor == nullptr || compressor->summable())) {
+      return TrafficOfRound(round, 2, model_bytes);
+    }
+    std::vector<Edge> edges;
+    for (int rank = 0; rank < run.workers(); ++rank) {
+      for (const Edge& edge : round.in(rank)) edges.push_back(edge);
+    }
+    return TrafficOfRound(MixingRound::FromEdges(run.workers(), edges), 2, model_bytes);
+  };
+  double predicted = 0, weights = 0;
+  for (int64_t step = 0; step < run.steps; ++step) {
+    if ((step + 1) % facts.exchange_every != 0) continue;
+    model_bytes = bytes_in(step);
+    for (int r = 0; r < run.mixing.rounds; ++r) {
+      const MixingRound round = facts.needs_topology
+                                    ? run.topology->Round(step * run.mixing.rounds + r)
+                                    : MixingRound::FromGroups(run.workers(), {everyone});
+      for (double bytes : traffic(round).worker_bytes) {
+        predicted += facts.exchange.vectors * bytes;
+        weights += bytes * sizeof(double) / model_bytes;
+      }
+    }
+  }
+  return {predicted, weights};
+}
+
+// Only a long run shows the mean of vectors with periods of their own.
+void ExpectMeanTraffic(const AlgorithmCase& algorithm, const NamedTopology& topology) {
+  constexpr int kLongRun = 840;  // a multiple of all periods up to 8
+  TestRun run = RunOf(algorithm, topology);
+  run.bucket_bytes = kEverything;
+  const AlgorithmFacts facts = FactsOf(algorithm);
+  AlgorithmFacts of_one_vector = facts;
+  of_one_vector.exchange.vectors = 1;
+  const auto [claimed, weights] = ClaimedBytes(run, facts);
+  const auto sent = static_cast<double>(Trained(run).bytes_sent);
+  if (std::min(std::abs(sent - claimed), std::abs(sent - claimed - weights)) <= 1e-6 * claimed)
+    return;
+  // A period of the topology may coincide with a vector's.
+  if (facts.needs_topology && topology.topology->facts().period != 1) return;
+  run.steps = kLongRun;
+  const double vectors =
+      static_cast<double>(Trained(run).bytes_sent) / ClaimedBytes(run, of_one_vector).first;
+  // Unfinished periods and scalars account for less than this.
+  EXPECT_NEAR(vectors, facts.exchange.vectors, 0.01 + 0.01 * facts.exchange.vectors)
+      << "`vectors` is " << facts.exchange.vectors << ", but it sends " << absl::StrCat(vectors)
+      << " per mixing, on average over " << kLongRun << " mixings on " << Describe(topology);
+}
+
 // In the middle of a run: exchanges start where the facts say, and carry what they say.
 TEST_P(AlgorithmConformanceTest, SendsWhenAndWhatIsClaimed) {
   constexpr int kWorkers = 4;
   for (const NamedTopology& topology : Fitting(GetParam(), TestTopologies(kWorkers))) {
+    if (GetParam().claims_mean_traffic) {
+      ExpectMeanTraffic(GetParam(), topology);
+      if (HasFailure() || !FactsOf(GetParam()).needs_topology) return;
+      continue;
+    }
     const TestRun run = RunOf(GetParam(), topology);
     const TestRunResult result = Trained(run);
     const AlgorithmFacts& facts = result.facts;
@@ -549,51 +620,16 @@ TEST_P(AlgorithmConformanceTest, SendsWhenAndWhatIsClaimed) {
     }
     // Chance decides how many units a worker gets that it has already.
     if (facts.deals_units) continue;
-    std::vector<int> everyone(kWorkers);
-    std::iota(everyone.begin(), everyone.end(), 0);
-    const Layout layout = TestLayout(1, run.type);
-    const Compressor* const compressor = run.mixing.compressor;
-    double model_bytes = 0;  // in one step
-    const auto bytes_in = [&](int64_t step) {
-      double sum = 0;
-      for (const TensorInfo& tensor : layout.tensors) {
-        if (compressor != nullptr) sum += compressor->Bytes(tensor, run.type);
-        if (facts.exchange.bytes) sum += facts.exchange.bytes(tensor, run.type, step);
-      }
-      return sum > 0 ? sum : 8.0 * static_cast<double>(layout.size);
-    };
-    // Every worker sends to the others of its groups, or to those that it has an edge to.
-    const auto traffic = [&](const MixingRound& round) {
-      if (!facts.exchange.groups_as_edges && (compressor == nullptr || compressor->summable())) {
-        return TrafficOfRound(round, 2, model_bytes);
-      }
-      std::vector<Edge> edges;
-      for (int rank = 0; rank < kWorkers; ++rank) {
-        for (const Edge& edge : round.in(rank)) edges.push_back(edge);
-      }
-      return TrafficOfRound(MixingRound::FromEdges(kWorkers, edges), 2, model_bytes);
-    };
-    double predicted = 0, weights = 0;
-    for (int64_t step = 0; step < run.steps; ++step) {
-      if ((step + 1) % facts.exchange_every != 0) continue;
-      model_bytes = bytes_in(step);
-      for (int r = 0; r < run.mixing.rounds; ++r) {
-        const MixingRound round = facts.needs_topology
-                                      ? run.topology->Round(step * run.mixing.rounds + r)
-                                      : MixingRound::FromGroups(kWorkers, {everyone});
-        for (double bytes : traffic(round).worker_bytes) {
-          predicted += facts.exchange.vectors * bytes;
-          weights += bytes * sizeof(double) / model_bytes;
-        }
-      }
-    }
+    auto [predicted, weights] = ClaimedBytes(run, facts);
     // Push-sum sends one more number along, where it must.
     const auto sent = static_cast<double>(result.bytes_sent);
     const bool must_send_weights = !run.topology->facts().rows_sum_to_one;
     if (must_send_weights || (facts.directed_ok && sent > predicted)) predicted += weights;
-    EXPECT_GE(sent, predicted * (1 - 1e-6)) << Describe(topology);
+    const std::string found = absl::StrCat("it sends ", sent, " bytes in place of ", predicted,
+                                           " on ", Describe(topology));
+    EXPECT_GE(sent, predicted * (1 - 1e-6)) << found;
     if (!facts.exchange.at_least) {
-      EXPECT_LE(sent, predicted * (1 + 1e-6)) << Describe(topology);
+      EXPECT_LE(sent, predicted * (1 + 1e-6)) << found;
     }
   }
 }

@@ -43,6 +43,9 @@ struct AlgorithmCase {
   // algorithm has no state but the parameters, or if it begins anew then. Otherwise the
   // reference is compared with a run from which workers are absent from the start.
   bool begins_anew = true;
+
+  // Whether it promises only its mean traffic, because its vectors may have periods of their own.
+  bool claims_mean_traffic = false;
 };
 
 inline std::string AlgorithmCaseName(const testing::TestParamInfo<AlgorithmCase>& info) {

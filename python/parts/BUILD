@@ -31,6 +31,8 @@ starling_library(
         "//core:buffer",
         "//core:registry",
         "//core:status",
+        "//core/device",
+        "//core/device:extensions",
         "//core/ops",
         "//core/python:interpreter",
         "//core/python:part_names",
@@ -47,6 +49,7 @@ starling_library(
         "//topology",
         "//topology:world",
         "//topology/analysis",
+        "//topology/analysis:missed_peers",
     ],
     alwayslink = True,
 )

@@ -2,6 +2,7 @@
 // of mixers and of the optimizer into buckets.
 #include <pybind11/stl.h>
 
+#include <cmath>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -15,6 +16,8 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "comm/streams.h"
+#include "core/device/device.h"
+#include "core/device/extensions.h"
 #include "core/ops/ops.h"
 #include "core/registry.h"
 #include "optim/algorithm_base.h"
@@ -25,6 +28,7 @@
 #include "optim/round_conditions.h"
 #include "optim/server_state.h"
 #include "python/parts/part.h"
+#include "topology/analysis/missed_peers.h"
 
 namespace starling {
 namespace {
@@ -34,6 +38,19 @@ namespace py = pybind11;
 // So many steps of a dry run are watched for draws from the global generators. In training, models
 // draw from them too.
 constexpr int64_t kWatchedSteps = 8;
+
+// Returns the arguments of vectors_of in starling/_plugins/_vectors.py.
+py::tuple DescribeVectors(Buffer x, Buffer g) {
+  const char* owner = "host";
+  int card = 0;
+  if (x.place == Place::kDevice) {
+    owner = DeviceAs<LaunchesKernels>() != nullptr ? "cuda" : "torch";
+    card = LinkedDevice()->CurrentCard();
+  }
+  return py::make_tuple(owner, reinterpret_cast<uintptr_t>(x.data),
+                        reinterpret_cast<uintptr_t>(g.data), x.count,
+                        std::string(DTypeName(x.type)), card);
+}
 
 class PythonAlgorithm final : public AlgorithmBase, public BufferWeights, public ServerState {
  public:
@@ -59,9 +76,9 @@ class PythonAlgorithm final : public AlgorithmBase, public BufferWeights, public
   }
 
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
-    if (x.place != Place::kHost) {
+    if (x.place == Place::kVirtual) {
       return absl::FailedPreconditionError(
-          absl::StrCat(part_.name, " is written in Python and needs parameters in CPU memory"));
+          absl::StrCat(part_.name, " is written in Python and needs parameters with values"));
     }
     RETURN_IF_ERROR(AlgorithmBase::Start(worker, x, g));
     x_ = x;
@@ -73,8 +90,8 @@ class PythonAlgorithm final : public AlgorithmBase, public BufferWeights, public
             tensors.append(py::make_tuple(tensor.name, tensor.shape, tensor.offset));
           }
           const py::object states =
-              adapter.attr("start")(worker.id, worker.count, worker.dry_run, LendToPython(x),
-                                    LendToPython(g), tensors, Services(), streams);
+              adapter.attr("start")(worker.id, worker.count, worker.dry_run, DescribeVectors(x, g),
+                                    tensors, Services(), streams);
           for (const py::handle state : states) {
             const auto [name, address, count] =
                 state.cast<std::tuple<std::string, uintptr_t, int64_t>>();
@@ -102,6 +119,13 @@ class PythonAlgorithm final : public AlgorithmBase, public BufferWeights, public
     return Update(g_);
   }
 
+  absl::Status Estimate(Buffer numerator, double* weight) override {
+    if (weight_.count == 0) return AlgorithmBase::Estimate(numerator, weight);
+    *weight = std::sqrt(ops::Dot(weight_, weight_));  // This reads it in any type and place.
+    ops::WeightedSum({{*weight, x_}}, numerator);
+    return absl::OkStatus();
+  }
+
   absl::Status VisitState(StateVisitor* visitor) override {
     for (const auto& [name, state] : states_) {
       RETURN_IF_ERROR(visitor->Visit(absl::StrCat("state_", name), state));
@@ -116,11 +140,13 @@ class PythonAlgorithm final : public AlgorithmBase, public BufferWeights, public
   }
 
  private:
-  // Exactly one is not null.
+  // Exactly one of the pointers is not null.
   struct Channel {
     std::unique_ptr<Mixer> mixer;
     std::unique_ptr<ExactAverage> average;
     std::unique_ptr<Gatherer> gatherer;
+    bool is_scalar = false;
+    MissedPeers missed_peers;
   };
 
   // Shows what has changed in the user's object since start(), and takes back what was loaded.
@@ -138,7 +164,7 @@ class PythonAlgorithm final : public AlgorithmBase, public BufferWeights, public
   }
 
   absl::Status ReadFacts() {
-    facts_.host_only = facts_.needs_numbers = true;
+    facts_.needs_numbers = true;
     facts_.takes_conditions = true;
     facts_.needs_same_layout = "it sees all tensors of a worker as one vector";
     return part_.Call("__init__", [&](const py::object& adapter) {
@@ -151,6 +177,7 @@ class PythonAlgorithm final : public AlgorithmBase, public BufferWeights, public
       }
       facts_.needs_topology = facts["needs_topology"].cast<bool>();
       facts_.needs_symmetric = facts["needs_symmetric"].cast<bool>();
+      facts_.directed_ok = facts["directed_ok"].cast<bool>();
       facts_.needs_static = facts["needs_static"].cast<bool>();
       const bool gathers = facts_.exchange.groups_as_edges = facts["gathers"].cast<bool>();
       facts_.takes_rounds = !gathers;
@@ -172,6 +199,7 @@ class PythonAlgorithm final : public AlgorithmBase, public BufferWeights, public
         py::cpp_function([this](const std::vector<double>& weights) { buffer_weights_ = weights; });
     services["begin"] = py::cpp_function([this](int channel, uintptr_t vector) {
       Serve([&] { return Begin(channels_[channel], VectorAt(vector)); });
+      return WarningAfterUse(&channels_[channel]);
     });
     services["end"] = py::cpp_function([this](int channel, uintptr_t vector) {
       Serve([&] { return End(channels_[channel], VectorAt(vector)); });
@@ -184,10 +212,13 @@ class PythonAlgorithm final : public AlgorithmBase, public BufferWeights, public
       return messages;
     });
     services["read"] = py::cpp_function([this](int channel, int message, uintptr_t vector) {
-      for (int b = 0; b < buckets(); ++b) {
-        ops::Convert(channels_[channel].gatherer->messages(b)[message].values,
-                     Part(VectorAt(vector), b));
-      }
+      Serve([&] {
+        for (int b = 0; b < buckets(); ++b) {
+          ops::Convert(channels_[channel].gatherer->messages(b)[message].values,
+                       Part(VectorAt(vector), b));
+        }
+        return absl::OkStatus();
+      });
     });
     services["gradient_at"] = py::cpp_function([this](uintptr_t point, uintptr_t gradient) {
       Serve([&] {
@@ -200,6 +231,10 @@ class PythonAlgorithm final : public AlgorithmBase, public BufferWeights, public
     services["examples"] = py::cpp_function([this] {
       return std::vector<int64_t>(worker().examples.begin(), worker().examples.end());
     });
+    services["set_weight"] =
+        py::cpp_function([this](uintptr_t scalar) { weight_ = VectorAt(scalar).Slice(0, 1); });
+    services["cuda_stream"] =
+        py::cpp_function([] { return reinterpret_cast<uintptr_t>(CurrentQueue()); });
     services["sampled"] = py::cpp_function([this] { return info_.sampled; });
     services["contributors"] = py::cpp_function([this] { return Contributors(); });
     services["update"] = py::cpp_function(
@@ -233,6 +268,13 @@ class PythonAlgorithm final : public AlgorithmBase, public BufferWeights, public
     Channel channel;
     if (kind == "mixer") {
       ASSIGN_OR_RETURN(channel.mixer, Mixer::Create(worker(), x_.type, stream));
+    } else if (kind == "scalar mixer") {
+      Worker of_scalar = worker();
+      of_scalar.layout = &one_number_;
+      of_scalar.mixing.precision.reset();
+      of_scalar.mixing.compressor = nullptr;
+      ASSIGN_OR_RETURN(channel.mixer, Mixer::Create(of_scalar, x_.type, stream));
+      channel.is_scalar = true;
     } else if (kind == "gatherer") {
       ASSIGN_OR_RETURN(channel.gatherer, Gatherer::Create(worker(), x_.type, stream));
     } else {
@@ -243,7 +285,15 @@ class PythonAlgorithm final : public AlgorithmBase, public BufferWeights, public
     return absl::OkStatus();
   }
 
+  std::string WarningAfterUse(Channel* channel) const {
+    if (!facts_.needs_topology || channel->average || worker().dry_run || worker().id != 0)
+      return "";
+    return channel->missed_peers.AfterUse(*worker().topology, worker().id, info_.round,
+                                          worker().mixing.rounds);
+  }
+
   absl::Status Begin(const Channel& channel, Buffer vector) {
+    if (channel.is_scalar) return channel.mixer->Begin(info_.round, 0, {vector.Slice(0, 1)});
     ZeroPadding(vector);
     for (int b = 0; b < buckets(); ++b) {
       const Buffer part = Part(vector, b);
@@ -255,6 +305,7 @@ class PythonAlgorithm final : public AlgorithmBase, public BufferWeights, public
   }
 
   absl::Status End(const Channel& channel, Buffer vector) {
+    if (channel.is_scalar) return channel.mixer->Mix(0, vector.Slice(0, 1));
     for (int b = 0; b < buckets(); ++b) {
       RETURN_IF_ERROR(channel.mixer     ? channel.mixer->Mix(b, Part(vector, b))
                       : channel.average ? channel.average->End(b)
@@ -314,7 +365,7 @@ class PythonAlgorithm final : public AlgorithmBase, public BufferWeights, public
 
   Buffer VectorAt(uintptr_t address) const {
     // NOLINTNEXTLINE(performance-no-int-to-ptr): it is torch's data_ptr()
-    return {reinterpret_cast<void*>(address), x_.count, x_.type, Place::kHost};
+    return {reinterpret_cast<void*>(address), x_.count, x_.type, x_.place};
   }
 
   void ZeroPadding(Buffer vector) const {
@@ -331,6 +382,8 @@ class PythonAlgorithm final : public AlgorithmBase, public BufferWeights, public
   bool has_begin_ = false;
   std::optional<std::vector<std::string>> per_client_state_;
   Buffer x_, g_;
+  Buffer weight_;  // of push-sum, or empty
+  const Layout one_number_ = {1, {}, {{0, 1}}};
   std::vector<std::pair<std::string, Buffer>> states_;
   std::vector<Channel> channels_;
   std::vector<double> buffer_weights_;

@@ -53,6 +53,7 @@ GPU_METHODS = [
     "gpu_combinations_test.py",
     "gpu_frameworks_test.py",
     "gpu_methods_test.py",
+    "gpu_python_methods_test.py",
 ]
 
 GPUS = [

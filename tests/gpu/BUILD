@@ -398,6 +398,15 @@ py_binary(
     deps = [":pack_library"],
 )
 
+starling_library(
+    name = "wait_from_python",
+    testonly = True,
+    hdrs = [],
+    linkopts = ["-Wl,--export-dynamic-symbol=StarlingWaitForStream"],
+    deps = ["//core/device"],
+    alwayslink = True,
+)
+
 starling_experiment(
     name = "starling_on_host_card",
     testonly = True,
@@ -408,6 +417,7 @@ starling_experiment(
     ] + [
         ":card",
         ":torch_device",
+        ":wait_from_python",
         "//comm/backends/nccl:nccl_on_host",
     ],
     target_compatible_with = WITHOUT_CUDA,

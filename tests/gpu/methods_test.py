@@ -63,6 +63,56 @@ class Half(starling.Compressor):
         return parts[0].float()
 """
 
+USERS_ALGORITHM = """
+import starling
+
+class PushSum(starling.Algorithm):
+    directed_ok = True
+
+    def start(self, w):
+        self.weight, self.momentum = w.weight(), w.state("momentum")
+        self.mix_x, self.mix_weight = w.mixer(), w.mixer(scalar=True)
+
+    def step(self, w):
+        w.x *= self.weight
+        w.update(self.momentum.lerp_(w.g, 0.5))
+        self.mix_x(w.x)
+        w.x /= self.mix_weight(self.weight)
+"""
+
+# The emulated GPU's memory is the host's, so torch computes on it once the stream has drained.
+TORCH_ON_HOST_CARD = """
+import contextlib
+import ctypes
+
+from starling._gpu import _device
+from starling._plugins import _vectors
+
+class OnHostCard(_vectors.Vectors):
+    def __init__(self, x, g, card, stream):
+        assert stream() != 0
+        super().__init__(_device.view(x), _device.view(g))
+
+    def on_stream(self):
+        ctypes.CDLL(None).StarlingWaitForStream()
+        return contextlib.nullcontext()
+
+    def service(self, function):
+        def call(*arguments):
+            result = function(*arguments)
+            self.on_stream()
+            return result
+
+        return call
+
+_vectors._CudaVectors = OnHostCard
+"""
+
+
+def python_algorithm(source):
+    file = starling.write(source, "push_sum.py")
+    return f'--set=algorithm={{name: "python" config {{file: "{file}" make: "PushSum()"}}}}'
+
 
 def python_model(net):
     file = starling.write(USERS_FILE, "net.py")
@@ -120,6 +170,17 @@ class MethodsTest(unittest.TestCase):
             "--set=train.max_steps=4",
             f'--set=mixing.compressor={{name: "python" config {{file: "{file}" make: "Half()"}}}}',
         )
+
+    def test_python_algorithm_with_eight_workers(self):
+        algorithm = python_algorithm(USERS_ALGORITHM + TORCH_ON_HOST_CARD)
+        flags = "--set=topology.name=random_push", "--set=train.gradient_norm_examples=64"
+        self.assert_same(starling.CONFIG, algorithm, "--set=train.max_steps=6", *flags)
+
+    def test_a_python_algorithm_names_a_torch_without_cuda(self):
+        algorithm = python_algorithm(USERS_ALGORITHM)
+        result, _ = starling.train(starling.CONFIG, algorithm, ON_GPU, binary=BINARY)
+        self.assertNotEqual(result.code, 0)
+        self.assertIn("needs a torch with CUDA", result.err)
 
     def test_an_operator_that_is_not_deterministic_names_the_option(self):
         result, _ = starling.train(

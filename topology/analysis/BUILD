@@ -57,3 +57,5 @@ starling_test(
         "//topology/testing:make_topology",
     ] + TOPOLOGY_PLUGINS,
 )
+
+starling_library(name = "missed_peers", deps = ["//topology"])

@@ -1,10 +1,13 @@
 load("//core:library.bzl", "starling_library")
 
+starling_library(name = "failure_text")
+
 # Only programs with the verb link this, and none of those has GoogleTest's main.
 starling_library(
     name = "suites",
     copts = ["-O1"],
     deps = [
+        ":failure_text",
         "//comm/testing:compressor_suite",
         "//core:status",
         "//core/config:plugin_ref_cc_proto",

@@ -8,6 +8,7 @@
 #include "comm/testing/compressor_conformance.h"
 #include "core/python/part_names.h"
 #include "core/status.h"
+#include "experiments/commands/checking/failure_text.h"
 #include "gtest/gtest.h"
 #include "optim/disagreement.h"
 #include "optim/testing/algorithm_conformance.h"
@@ -23,7 +24,9 @@ const CheckedPlugin* checked = nullptr;
 
 std::vector<AlgorithmCase> AlgorithmCases() {
   if (checked->kind != "algorithm") return {};
-  return {{"Checked", checked->ref.name(), checked->config}};
+  AlgorithmCase one = {"Checked", checked->ref.name(), checked->config};
+  one.claims_mean_traffic = checked->ref.name() == kPythonPart;
+  return {one};
 }
 
 std::vector<TopologyCase> TopologyCases() {
@@ -69,6 +72,7 @@ class Reporter final : public testing::EmptyTestEventListener {
       const testing::TestPartResult& part = result.GetTestPartResult(i);
       if (result.Failed() ? part.failed() : part.skipped()) verdict.reason = part.message();
     }
+    if (result.Failed()) verdict.reason = ExplainFailure(verdict.test, verdict.reason);
     (*report_)(verdict);
   }
 

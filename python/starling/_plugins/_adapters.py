@@ -14,6 +14,7 @@ import torch
 
 from starling._plugins import _parts, _shared_state
 from starling._plugins._attribute_state import AttributeState
+from starling._plugins._vectors import vectors_of
 from starling._plugins._worker import Generators, Worker
 
 if TYPE_CHECKING:
@@ -26,6 +27,7 @@ Seeds = tuple[int, int]  # the seeds of this worker and of all workers
 _TensorSpec = tuple[torch.dtype, list[int], int]
 
 _DTYPES = {"F32": torch.float32, "F64": torch.float64, "U8": torch.uint8}
+_RUN_TORCH = "open", "begin", "end", "read", "update", "gradient_at"  # of the services
 _LONGEST_PERIOD = 65536  # A generator of matrices may never end.
 
 
@@ -84,8 +86,9 @@ class AlgorithmAdapter:
         for name, value in facts.items():
             if not isinstance(value, bool):
                 raise TypeError(f"{name} is {value!r}; it must be True or False")
-        # A class written for a release without these two may use their names for something else.
+        # A class written for a release without these may use their names for something else.
         facts["gathers"] = algorithm.gathers is True
+        facts["directed_ok"] = algorithm.directed_ok is True
         facts["keeps_average"] = algorithm.keeps_average is not False
         # It is not inherited, because a subclass may give its clients more to do or to keep.
         state_names = vars(type(algorithm)).get("per_client_state")
@@ -104,8 +107,7 @@ class AlgorithmAdapter:
         rank: int,
         workers: int,
         dry_run: bool,
-        x: Memory,
-        g: Memory,
+        memory: tuple[str, int, int, int, str, int],
         layout: Sequence[tuple[str, Sequence[int], int]],
         services: Mapping[str, Callable[..., Any]],
         seeds: Seeds,
@@ -115,12 +117,16 @@ class AlgorithmAdapter:
         if "_starling_started" in attributes:
             raise ValueError("every worker needs its own object, so `make` must call the class")
         attributes["_starling_started"] = True
+        vectors = vectors_of(*memory, services["cuda_stream"])
+        self._vectors = vectors
+        services = {**services, **{name: vectors.service(services[name]) for name in _RUN_TORCH}}
         w = Worker(
             rank=rank,
             workers=workers,
             dry_run=dry_run,
-            x=_view(x),
-            g=_view(g),
+            x=vectors.x,
+            g=vectors.g,
+            _vectors=vectors,
             _layout=layout,
             _services=services,
             _needs_topology=self._algorithm.needs_topology,
@@ -145,8 +151,12 @@ class AlgorithmAdapter:
             "it in place"
         )
         if not dry_run:
-            self._attributes = AttributeState(self._algorithm, w)
-        return [(name, state.data_ptr(), state.numel()) for name, state in w._states.items()]
+            with vectors.on_stream():
+                self._attributes = AttributeState(self._algorithm, w)
+        return [
+            (name, vectors.address_of(state, is_state=True), state.numel())
+            for name, state in w._states.items()
+        ]
 
     def begin(self, step: int, lr: float, mixes: bool, seeds: Seeds) -> None:
         self._call("begin", step, lr, mixes, seeds)
@@ -156,6 +166,7 @@ class AlgorithmAdapter:
         w = self._worker
         if any(mixer._vector is not None for mixer in w._mixers):
             _refuse(self._algorithm.step, "an exchange has begun, and step() does not end() it")
+        self._vectors.end_step()
         if w._updated_in != step and w._services["needs_update"]():
             _refuse(
                 self._algorithm.step,
@@ -164,11 +175,13 @@ class AlgorithmAdapter:
             )
 
     def save_attributes(self) -> bytes:
-        return self._attributes.save() if self._attributes else b""
+        with self._vectors.on_stream():
+            return self._attributes.save() if self._attributes else b""
 
     def load_attributes(self, saved: bytes) -> None:
         if self._attributes:
-            self._attributes.load(saved)
+            with self._vectors.on_stream():
+                self._attributes.load(saved)
 
     def refuse_global_generators(self, method: str) -> NoReturn:
         _refuse(
@@ -182,9 +195,10 @@ class AlgorithmAdapter:
         function = getattr(self._algorithm, method)
         attributes = self._attributes
         if attributes:
-            attributes.before(step, mixes)
+            with self._vectors.on_stream():
+                attributes.before(step, mixes)
         try:
-            with torch.no_grad():
+            with torch.no_grad(), self._vectors.on_stream(), self._vectors.in_algorithm():
                 function(self._worker)
         finally:
             self._worker._leave()
@@ -192,7 +206,8 @@ class AlgorithmAdapter:
             if tensor.data_ptr() != address or tensor.shape != shape:
                 _refuse(function, f"{name} has got other memory; change it in place, as by copy_()")
         if attributes:
-            attributes.after(step, mixes, ends_step=method == "step")
+            with self._vectors.on_stream():
+                attributes.after(step, mixes, ends_step=method == "step")
 
 
 class TopologyAdapter:

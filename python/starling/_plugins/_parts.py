@@ -82,13 +82,16 @@ class Algorithm(Part):
     """
 
     vectors: float = 1
-    """How many vectors of the model's size it exchanges per mixing. Predictions use it."""
+    """How many vectors of the model's size it exchanges per mixing, on average. Predictions use
+    it."""
     needs_topology: bool = True
     """False if it uses averagers only."""
     needs_symmetric: bool = False
     """Whether the mixing matrix must be symmetric."""
     needs_static: bool = False
     """Whether the mixing matrix must be the same in every step."""
+    directed_ok: bool = False
+    """Whether it is enough that the mixing matrix's columns sum to one, as for push-sum."""
     takes_compressor: bool = True
     """Whether it works with `mixing.compressor`."""
     own_local_rule: bool = False

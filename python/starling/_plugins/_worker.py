@@ -11,6 +11,8 @@ from typing import Any, NamedTuple, TypeVar
 
 import torch
 
+from starling import _warnings
+from starling._plugins._vectors import Vectors
 from starling._torch_internals import version
 
 
@@ -37,11 +39,13 @@ class Generators:
 class _Channel:
     """The base of Mixer and Gatherer: an asynchronous exchange of one vector per step."""
 
-    def __init__(self, worker: Worker, index: int) -> None:
+    def __init__(self, worker: Worker, index: int, is_scalar: bool = False) -> None:
         # Weak, so that the state is freed as soon as the engine drops the algorithm.
         self._worker: Worker = weakref.proxy(worker)
         self._index = index
         self._vector: torch.Tensor | None = None  # between begin() and end()
+        self._is_scalar = is_scalar
+        self._engine_address = 0
         self._version = 0
         self._last_step = -1
 
@@ -50,14 +54,16 @@ class _Channel:
         w._only_in("mixing", "begin", "step")
         if self._last_step == w.step:
             raise ValueError("a mixer carries one vector per step; make another one in start()")
-        address = w._address(vector)
+        address = w._address(vector, self._is_scalar)
         if w._method == "begin" and address == w.g.data_ptr():
             raise ValueError("w.g is not computed yet in begin()")
         self._version = version(vector)
         self._last_step = w.step
         self._vector = vector
         if w.mixes:
-            w._services["begin"](self._index, address)
+            self._engine_address = w._vectors.address_of(vector)
+            if warning := w._services["begin"](self._index, self._engine_address):
+                _warnings.warn(warning)
 
     def _end(self) -> torch.Tensor:
         w = self._worker
@@ -68,7 +74,7 @@ class _Channel:
         if version(vector) != self._version:
             raise ValueError("the vector has changed between begin() and end()")
         if w.mixes:
-            w._services["end"](self._index, vector.data_ptr())
+            w._services["end"](self._index, self._engine_address)
         self._vector = None
         return vector
 
@@ -79,8 +85,8 @@ _C = TypeVar("_C", bound=_Channel)
 class Mixer(_Channel):
     """Mixes or averages one vector per step, in place. In steps that do not mix it does nothing."""
 
-    def __init__(self, worker: Worker, index: int, averages: bool) -> None:
-        super().__init__(worker, index)
+    def __init__(self, worker: Worker, index: int, averages: bool, is_scalar: bool = False) -> None:
+        super().__init__(worker, index, is_scalar)
         self._averages = averages
 
     def __call__(self, vector: torch.Tensor) -> torch.Tensor:
@@ -134,7 +140,7 @@ class Gatherer(_Channel):
         senders, weights = zip(*w._services["messages"](self._index), strict=True)
         values = vector.new_empty(len(senders), len(vector))
         for number, row in enumerate(values):
-            w._services["read"](self._index, number, row.data_ptr())
+            w._services["read"](self._index, number, w._vectors.address_of(row))
         return Messages(list(senders), vector.new_tensor(weights), values)
 
 
@@ -146,7 +152,7 @@ class Worker:
     """
 
     x: torch.Tensor
-    """The parameters, in the model's own memory."""
+    """The parameters, in the model's own memory, which may be a GPU's."""
     g: torch.Tensor
     """This step's gradient, valid in `step`. It may be overwritten."""
     rank: int
@@ -168,6 +174,7 @@ class Worker:
     _gathers: bool
     _layout: Sequence[tuple[str, Sequence[int], int]]
     _services: Mapping[str, Callable[..., Any]]
+    _vectors: Vectors
     _states: dict[str, torch.Tensor]
     _mixers: list[_Channel]
     _updated_in: int
@@ -233,11 +240,24 @@ class Worker:
         self._states[name] = self.x.new_zeros(() if scalar else self.x.shape)
         return self._states[name]
 
-    def mixer(self) -> Mixer:
-        """Returns a mixer over the topology, which applies the config's `mixing` block."""
+    def weight(self) -> torch.Tensor:
+        """Returns push-sum's weight, a positive scalar state that begins at 1.
+
+        The averaged model is then the mean of the workers' `x` with these weights.
+        """
+        weight = self.state("push_sum_weight", scalar=True).fill_(1)
+        self._services["set_weight"](self._vectors.address_of(weight, is_state=True))
+        return weight
+
+    def mixer(self, scalar: bool = False) -> Mixer:
+        """Returns a mixer over the topology, which applies the config's `mixing` block.
+
+        With `scalar`, it mixes a single number, which it neither rounds nor compresses.
+        """
         if not self._needs_topology:
             raise ValueError("w.mixer() needs a topology, but needs_topology is False")
-        return self._open("mixer", Mixer(self, len(self._mixers), averages=False))
+        mixer = Mixer(self, len(self._mixers), averages=False, is_scalar=scalar)
+        return self._open("scalar mixer" if scalar else "mixer", mixer)
 
     def averager(self, weights: Sequence[float] | None = None, buffers: bool = False) -> Mixer:
         """Returns a mixer that takes the mean over all workers.
@@ -270,9 +290,10 @@ class Worker:
     def gradient_at(self, point: torch.Tensor) -> torch.Tensor:
         """Returns what `g` would be at `point`: of this step's batch, with the same dropout."""
         self._only_in("w.gradient_at()", "step")
+        self._address(point)
         gradient = torch.zeros_like(self.x)
         with torch.enable_grad():  # The model's passes run on this thread.
-            self._services["gradient_at"](self._address(point), gradient.data_ptr())
+            self._services["gradient_at"](*map(self._vectors.address_of, (point, gradient)))
         return gradient
 
     def log(self, name: str, value: float | torch.Tensor) -> None:
@@ -288,11 +309,11 @@ class Worker:
         if self._updated_in == self.step:
             raise ValueError("w.update() comes once per step")
         self._address(self.x)
-        address = self._address(self.g if gradient is None else gradient)
-        if address == self.x.data_ptr():
+        gradient = self.g if gradient is None else gradient
+        if self._address(gradient) == self.x.data_ptr():
             raise ValueError("w.update() takes a gradient, not w.x")
         vars(self)["_updated_in"] = self.step
-        self._services["update"](address)
+        self._services["update"](self._vectors.address_of(gradient))
 
     def tensors(self, vector: torch.Tensor) -> dict[str, torch.Tensor]:
         """Returns views of `vector`, by the names and in the shapes of the parameters."""
@@ -313,14 +334,16 @@ class Worker:
         self._mixers.append(channel)
         return channel
 
-    def _address(self, vector: torch.Tensor) -> int:
+    def _address(self, vector: torch.Tensor, is_scalar: bool = False) -> int:
         """Returns the address of a vector that the engine may read and write."""
         x = self.x
         if not isinstance(vector, torch.Tensor):
             raise TypeError(f"expected a tensor like w.x, not a {type(vector).__name__}")
-        if (vector.shape, vector.dtype, vector.device) != (x.shape, x.dtype, x.device):
+        shape = () if is_scalar else x.shape
+        if (vector.shape, vector.dtype, vector.device) != (shape, x.dtype, x.device):
             raise ValueError(
-                f"expected a vector like w.x ({x.dtype} {list(x.shape)} on {x.device}), "
+                f"expected a {'scalar' if is_scalar else 'vector'} like w.x "
+                f"({x.dtype} {list(shape)} on {x.device}), "
                 f"not {vector.dtype} {list(vector.shape)} on {vector.device}"
             )
         if vector.layout != torch.strided or not vector.is_contiguous():

@@ -298,7 +298,7 @@ class Plan:
         facts = self.facts
         options = self._options
         lazy = self.is_whole and self.inner is not None
-        lazy &= not (facts.workers_are_equal or options.legacy)
+        lazy &= not (facts.workers_are_equal or facts.in_python or options.legacy)
         self.parameters.allocate(
             facts.offsets, facts.bucket_ends, options.gradients_only, lazy, self._needs_g()
         )
