@@ -120,6 +120,8 @@ driver_test(name = "stages_test", mpirun = True, deps = [":safetensors"])
 
 driver_test(name = "sweep_test")
 
+driver_test(name = "sweep_report_test")
+
 driver_test(name = "sweep_mpirun_test", mpirun = True)
 
 driver_test(name = "target_test")

@@ -84,3 +84,16 @@ starling_test(
 starling_library(name = "warm_up")
 
 starling_library(name = "loaded_modules")
+
+starling_library(
+    name = "part_arguments",
+    deps = [
+        ":part_names",
+        "//third_party/protobuf",
+    ],
+)
+
+starling_test(
+    name = "part_arguments_test",
+    deps = [":part_arguments"],
+)

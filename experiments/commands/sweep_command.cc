@@ -156,6 +156,14 @@ absl::StatusOr<std::optional<int>> RunSweep(const SweepOptions& options, const C
   const SweepDirectory& directory = placed.directory;
   const Sweep& sweep = definition.sweep;
   ASSIGN_OR_RETURN(const auto launcher, MakeLauncher(sweep, options.launcher));
+  std::string build;
+  if (!options.dry_run) {
+    ASSIGN_OR_RETURN(build, BuildName(ProgramFile()));
+    RETURN_IF_ERROR(directory.CheckMayBegin(sweep, build, options.accept_build));
+  }
+  if (!options.accept_build && !options.retry_failed) {
+    definition.preflight->RecallRefusals(ReadFile(directory.RefusalsPath()).value_or(""));
+  }
   const bool forks = launcher->forks_runs() && call.main && !options.dry_run;
   const std::unique_ptr<ForkServer> server = forks ? StartForkServer(sweep, call.main) : nullptr;
   session_options->forks = server.get();
@@ -185,7 +193,6 @@ absl::StatusOr<std::optional<int>> RunSweep(const SweepOptions& options, const C
   session_options->resume = !options.resume.empty();
   session_options->retry_failed = options.retry_failed;
   session_options->fail_fast = options.fail_fast;
-  ASSIGN_OR_RETURN(const std::string build, BuildName(session_options->program));
   RETURN_IF_ERROR(directory.Begin(sweep, build, options.accept_build, definition.origin));
 
   LiveView view(stderr, isatty(STDERR_FILENO) != 0);
@@ -200,9 +207,13 @@ absl::StatusOr<std::optional<int>> RunSweep(const SweepOptions& options, const C
   ASSIGN_OR_RETURN(const std::string search, session.SearchText());
   ASSIGN_OR_RETURN(const Expansion* final, session.Final());
   if (final != nullptr) {
+    ASSIGN_OR_RETURN(const std::string notes, session.WriteNotes());
+    std::fputs(notes.c_str(), stderr);
     const auto rows = ReadResults(directory, *final, sweep.metric());
-    std::printf("%s%s%s", search.c_str(), ResultsText(sweep, *final, rows).c_str(),
-                LeftText(rows).c_str());
+    const Expansion shown = session.AsShown(*final);
+    const std::string table =
+        ResultsText(sweep, shown, ReadResults(directory, shown, sweep.metric()));
+    std::printf("%s%s%s", search.c_str(), table.c_str(), LeftText(rows).c_str());
     ASSIGN_OR_RETURN(const ReportInput report, ReadSweep(directory.path()));
     RETURN_IF_ERROR(WriteReport(report, directory.path()));
   }

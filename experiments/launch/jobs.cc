@@ -119,6 +119,18 @@ absl::StatusOr<Job> WithOptions(const ConfigOptions& options, Job base) {
   return base;
 }
 
+absl::Status AttachPlan(Job* job, std::shared_ptr<const Dataset> dataset) {
+  ASSIGN_OR_RETURN(job->plan, MakePlan(job->config, job->locations, std::move(dataset)));
+  Plan& plan = *job->plan;
+  const auto interval = EarlierEvalInterval(job->format, plan.batches.steps_per_epoch);
+  if (interval && !plan.config.train().has_eval_every_steps() &&
+      *interval != plan.eval_every_steps) {
+    plan.eval_every_steps = *interval;
+    plan.config.mutable_train()->set_eval_every_steps(*interval);
+  }
+  return absl::OkStatus();
+}
+
 absl::Status ResolveAndPlan(const Planner& planner, Job* job) {
   Experiment copy = job->config;  // Resolving moves them too, but mixes its notes with others.
   MoveDeprecatedFields(&copy, &job->upgrade_notes);
@@ -193,14 +205,15 @@ absl::StatusOr<Job> Vary(const Job& base, const std::vector<std::string>& assign
 absl::Status MakeReady(Job* job) { return ResolveAndPlan(nullptr, job); }
 
 absl::Status PlanJob(Job* job, std::shared_ptr<const Dataset> dataset) {
-  ASSIGN_OR_RETURN(job->plan, MakePlan(job->config, job->locations, std::move(dataset)));
-  Plan& plan = *job->plan;
-  const auto interval = EarlierEvalInterval(job->format, plan.batches.steps_per_epoch);
-  if (interval && !plan.config.train().has_eval_every_steps() &&
-      *interval != plan.eval_every_steps) {
-    plan.eval_every_steps = *interval;
-    plan.config.mutable_train()->set_eval_every_steps(*interval);
-  }
+  RETURN_IF_ERROR(AttachPlan(job, std::move(dataset)));
+  return VerifyJob(job);
+}
+
+absl::Status PlanWithoutVerifying(Job* job) {
+  return ResolveAndPlan([](Job* resolved) { return AttachPlan(resolved, nullptr); }, job);
+}
+
+absl::Status VerifyJob(Job* job) {
   ASSIGN_OR_RETURN(job->verified, VerifyPlan(job->plan.get(), job->locations));
   job->notes.insert(job->notes.end(), job->plan->notes.begin(), job->plan->notes.end());
   return absl::OkStatus();

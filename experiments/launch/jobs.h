@@ -58,6 +58,10 @@ absl::StatusOr<Job> Vary(const Job& base, const std::vector<std::string>& assign
 // problems of the config, each with the place that it comes from.
 absl::Status MakeReady(Job* job);
 
+// MakeReady in two parts. The second makes the dry runs, which only a job that will train needs.
+absl::Status PlanWithoutVerifying(Job* job);
+absl::Status VerifyJob(Job* job);
+
 // The second half of MakeReady, for a job whose config is resolved. `dataset` is as in MakePlan.
 absl::Status PlanJob(Job* job, std::shared_ptr<const Dataset> dataset = nullptr);
 

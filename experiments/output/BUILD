@@ -53,3 +53,13 @@ starling_library(name = "task_fields", srcs = [])
 starling_library(name = "task_grid", deps = [":combination_label", ":loose_text", ":task_fields"])
 
 starling_test(name = "task_grid_test", deps = [":task_grid"])
+
+starling_library(
+    name = "equivalents",
+    deps = [
+        ":csv",
+        ":task_fields",
+        ":task_grid",
+        "//core:status",
+    ],
+)

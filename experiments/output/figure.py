@@ -11,8 +11,8 @@ import math
 
 AVAILABLE = importlib.util.find_spec("matplotlib") is not None
 # Those of svg.cc, so that all figures look alike.
-COLOURS = ["#4e79a7", "#f28e2b", "#59a14f", "#b07aa1", "#76b7b2", "#edc948", "#e15759", "#9c755f",
-           "#ff9da7", "#86bcb6"]
+COLOURS = ["#3f90da", "#ffa90e", "#bd1f01", "#94a4a2", "#832db6", "#a96b59", "#e76300", "#b9ac70",
+           "#717581", "#92dadd"]
 GREY = "#8a93a1"
 STYLE = {"svg.fonttype": "none", "svg.hashsalt": "starling", "font.size": 9, "axes.axisbelow": True,
          "font.sans-serif": ["DejaVu Sans"],

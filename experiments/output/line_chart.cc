@@ -17,8 +17,9 @@ namespace {
 
 constexpr double kWidth = 420, kHeight = 260, kLeft = 66, kTop = 16, kRight = 16;
 constexpr double kPanelWidth = 160, kPanelHeight = 130, kPanelGap = 52, kTextRow = 16;
-constexpr double kLetterWidth = 6.6;  // at size 11, with room for wide fonts
-constexpr double kShortAxis = 20;     // a logarithmic axis up to this ratio has finer marks
+constexpr double kLetterWidth = 6.6;       // at size 11, with room for wide fonts
+constexpr double kShortAxis = 20;          // a logarithmic axis up to this ratio has finer marks
+constexpr double kLongestLinearRange = 8;  // of tuned values, as a ratio
 
 std::string Number(double value) { return absl::StrFormat("%.6g", value); }
 
@@ -151,8 +152,10 @@ void DrawSeries(const LineChart& chart, size_t index, const AxisScale& x, const 
                       absl::StrJoin(band, " "), "\"/>\n");
     }
     *lines += Polyline(absl::StrJoin(line, " "), colour, 1.6, DashesOf(style));
-    if (line.size() == 1)
-      *lines += Marker(x.At(series.x[first]), y.At(series.mean[first]), colour, false);
+    if (line.size() > 1 && !chart.shows_trials) continue;
+    for (size_t i = first; i < last; ++i) {
+      *lines += Marker(x.At(series.x[i]), y.At(series.mean[i]), colour, false);
+    }
   }
   if (!series.test || !std::isfinite(series.test->mean)) return;
   if (!series.mean.empty() && std::isfinite(series.mean.back())) {
@@ -170,7 +173,7 @@ struct PlotArea {
 std::string PanelSvg(const LineChart& chart, size_t panel, const PlotArea& area) {
   std::vector<size_t> shown;
   AxisRange xs, means, ys;
-  xs.Add(0);
+  if (!chart.shows_trials) xs.Add(0);
   const auto add = [&](const ChartSeries& series, double at, double mean, double half) {
     if (!std::isfinite(mean)) return;
     if (series.panel == panel) xs.Add(at);
@@ -193,14 +196,18 @@ std::string PanelSvg(const LineChart& chart, size_t panel, const PlotArea& area)
       "stroke=\"#9aa0a6\"/>\n",
       area.left, area.top, area.width, area.height);
   if (!(means.low <= means.high)) return frame;
-  const bool logarithmic = means.low > 0 && means.high / means.low > chart.logarithmic_from;
+  const bool logarithmic = means.low > 0 && (chart.is_always_logarithmic ||
+                                             means.high / means.low > chart.logarithmic_from);
   if (logarithmic) ys.low = std::max(ys.low, means.low / 2);  // a band may reach below zero
   if (IsOneValue(ys.low, ys.high) && std::isfinite(chart.most) && means.low >= chart.least &&
       means.high <= chart.most) {
     ys = {chart.least, chart.most};
   }
   const double right = area.left + area.width, bottom = area.top + area.height;
-  const AxisScale x(0, xs.high > 0 ? xs.high : 1, false, area.left, right);
+  if (!chart.shows_trials && xs.high <= 0) xs.high = 1;
+  if (!(xs.low <= xs.high)) return frame;
+  const AxisScale x(xs.low, xs.high, xs.low > 0 && xs.high / xs.low > kLongestLinearRange,
+                    area.left, right);
   const AxisScale y(ys.low, ys.high, logarithmic, bottom, area.top);
   std::string svg, lines;
   for (const double mark : y.Marks(5)) {
@@ -210,8 +217,13 @@ std::string PanelSvg(const LineChart& chart, size_t panel, const PlotArea& area)
                                     area.left, right, y.At(mark), y.At(mark)),
                     SvgText(area.left - 6, y.At(mark) + 4, "end", 11, absl::StrFormat("%g", mark)));
   }
+  double free_from = -INFINITY;
   for (const double mark : x.Marks(area.width < kWidth ? 4 : 5)) {
-    svg += SvgText(x.At(mark), bottom + 16, "middle", 11, absl::StrFormat("%g", mark));
+    const std::string text = absl::StrFormat("%g", mark);
+    const double half_width = kLetterWidth * static_cast<double>(text.size() + 1) / 2;
+    if (chart.shows_trials && x.At(mark) - half_width < free_from) continue;
+    free_from = x.At(mark) + half_width;
+    svg += SvgText(x.At(mark), bottom + 16, "middle", 11, text);
   }
   // The first line is on top.
   for (auto s = shown.rbegin(); s != shown.rend(); ++s) DrawSeries(chart, *s, x, y, &svg, &lines);
@@ -266,6 +278,24 @@ std::string LegendSvg(const LineChart& chart, double* top, double* width) {
   return svg;
 }
 
+// Leaves out the zeros, unless there is nothing else.
+LineChart WithoutZeros(LineChart chart) {
+  std::set<size_t> drawn;
+  for (size_t s = 0; s < chart.series.size(); ++s) {
+    for (const double mean : chart.series[s].mean) {
+      if (mean != 0) drawn.insert(StyleOf(chart, s));
+    }
+  }
+  if (drawn.empty()) return chart;
+  for (size_t s = 0; s < chart.series.size(); ++s) {
+    ChartSeries& series = chart.series[s];
+    std::replace(series.mean.begin(), series.mean.end(), 0.0, std::nan(""));
+    if (drawn.count(StyleOf(chart, s)) > 0) continue;
+    series.legend = (series.legend.empty() ? series.label : series.legend) + " (always 0)";
+  }
+  return chart;
+}
+
 }  // namespace
 
 bool IsOneValue(double low, double high) {
@@ -289,7 +319,8 @@ double WithinLimits(std::pair<double, double> limits, double mean, double end) {
   return mean < least || mean > most ? end : std::clamp(end, least, most);
 }
 
-std::string LineChartSvg(const LineChart& chart) {
+std::string LineChartSvg(const LineChart& given) {
+  const LineChart chart = given.is_always_logarithmic ? WithoutZeros(given) : given;
   const size_t panels = std::max<size_t>(chart.panels.size(), 1);
   const size_t across = panels == 4 ? 2 : std::min<size_t>(panels, 3);
   PlotArea area = {kLeft, kTop, kWidth, kHeight};

@@ -40,12 +40,16 @@ struct LineChart {
   std::vector<std::string> panels = {};       // their titles; empty for a single plot
   double least = -INFINITY, most = INFINITY;  // where bands are cut
   double logarithmic_from = 20;               // a ratio of the largest to the smallest mean
+  // If so, means of 0 are not drawn, and the legend names the lines that have no others.
+  bool is_always_logarithmic = false;
+  // If so, x is a tuned value. Points have markers, and a wide range has a logarithmic axis.
+  bool shows_trials = false;
 };
 
 // Returns the figure. Panels share their y axis if `most` is finite. The y axis of each panel is
 // logarithmic if all means are positive and the largest is more than `logarithmic_from` times
 // the smallest.
-std::string LineChartSvg(const LineChart& chart);
+std::string LineChartSvg(const LineChart& given);
 
 // Returns a table with the columns series,x,mean,low,high and a row for each point. `low` and
 // `high` are the ends of the band and empty if there is none. A chart with panels adds the columns

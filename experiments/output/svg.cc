@@ -32,8 +32,9 @@ std::string SvgTextUpwards(double x, double y, int size, absl::string_view text)
 }
 
 const char* SvgColour(size_t index) {
-  static constexpr const char* kColours[] = {"#4e79a7", "#f28e2b", "#59a14f", "#b07aa1", "#76b7b2",
-                                             "#edc948", "#e15759", "#9c755f", "#ff9da7", "#86bcb6"};
+  // Petroff's sequence (arXiv 2107.02270), which colour-blind readers can tell apart.
+  static constexpr const char* kColours[] = {"#3f90da", "#ffa90e", "#bd1f01", "#94a4a2", "#832db6",
+                                             "#a96b59", "#e76300", "#b9ac70", "#717581", "#92dadd"};
   return kColours[index % 10];
 }
 

@@ -15,10 +15,13 @@ namespace {
 
 enum class ColumnRole { kMethod, kTask, kTuned };
 
+LooseValue ParseLooseSweep(absl::string_view definition) {
+  return ParseLooseValue(absl::StrCat("{", definition, "\n}")).value_or(LooseValue());
+}
+
 std::vector<ColumnRole> RolesOfColumns(const std::vector<std::string>& columns,
                                        absl::string_view definition) {
-  const LooseValue sweep =
-      ParseLooseValue(absl::StrCat("{", definition, "\n}")).value_or(LooseValue());
+  const LooseValue sweep = ParseLooseSweep(definition);
   std::set<std::string> tuned;
   const auto add_tuned = [&](const LooseValue& owner) {
     for (const LooseValue* axis : owner.All("tune")) {
@@ -33,10 +36,11 @@ std::vector<ColumnRole> RolesOfColumns(const std::vector<std::string>& columns,
       (BelongsToTask(set->text) ? arms_set_task : arms_set_method) = true;
     }
   }
+  const std::set<std::string> declared = DeclaredTaskAxes(definition);
   std::vector<ColumnRole> roles;
   for (const std::string& column : columns) {
-    const bool is_task =
-        column == "arm" ? arms_set_task && !arms_set_method : BelongsToTask(column);
+    const bool is_task = column == "arm" ? arms_set_task && !arms_set_method
+                                         : BelongsToTask(column) || declared.count(column) > 0;
     roles.push_back(tuned.count(column) > 0 ? ColumnRole::kTuned
                     : is_task               ? ColumnRole::kTask
                                             : ColumnRole::kMethod);
@@ -76,6 +80,13 @@ TaskGrid ArrangeByRoles(const std::vector<std::string>& columns,
 }
 
 }  // namespace
+
+std::set<std::string> DeclaredTaskAxes(absl::string_view definition) {
+  const LooseValue sweep = ParseLooseSweep(definition);
+  std::set<std::string> paths;
+  for (const LooseValue* path : sweep.All("task_axis")) paths.insert(path->text);
+  return paths;
+}
 
 TaskGrid ArrangeByTask(const std::vector<std::string>& columns,
                        const std::vector<std::vector<std::string>>& rows,

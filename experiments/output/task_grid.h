@@ -4,6 +4,7 @@
 #define EXPERIMENTS_OUTPUT_TASK_GRID_H_
 
 #include <cstddef>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -26,6 +27,9 @@ struct TaskGrid {
 
   bool has_tasks() const { return tasks.size() > 1; }
 };
+
+// Returns the paths in task_axis, whose columns belong to the task as well.
+std::set<std::string> DeclaredTaskAxes(absl::string_view definition);
 
 // `rows` are the values of the combinations in `columns`, and `definition` is the text of the
 // sweep.

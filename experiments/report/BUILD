@@ -13,6 +13,7 @@ starling_library(
     deps = [
         ":report_input",
         "//core:status",
+        "//experiments/output:equivalents",
         "//experiments/output:short_values",
         "//experiments/output:statistics",
         "//experiments/output:task_grid",
@@ -41,6 +42,7 @@ starling_library(
         ":named_text",
         ":paper_tables",
         ":report_input",
+        ":tuning_figures",
         "//experiments/output:combination_label",
         "//experiments/output:csv",
         "//experiments/output:line_chart",
@@ -104,6 +106,7 @@ starling_library(
         "//core/files:file_io",
         "//core/files:json",
         "//experiments/output:csv",
+        "//experiments/output:equivalents",
         "//experiments/plan/migration:format",
     ],
 )
@@ -155,5 +158,19 @@ starling_library(
         "//experiments/output:tex",
         "//experiments/record:metric_names",
         "//experiments/record:target",
+    ],
+)
+
+starling_library(
+    name = "tuning_figures",
+    deps = [
+        ":analysis",
+        ":curve_figures",
+        ":named_text",
+        ":report_input",
+        "//experiments/output:combination_label",
+        "//experiments/output:equivalents",
+        "//experiments/output:line_chart",
+        "//experiments/record:metric_names",
     ],
 )

@@ -10,6 +10,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "core/status.h"
+#include "experiments/output/equivalents.h"
 #include "experiments/output/short_values.h"
 #include "experiments/record/target.h"
 
@@ -242,6 +243,12 @@ void NameCombinations(const ReportInput& input, Analysis* analysis) {
   std::vector<std::vector<std::string>> rows;
   rows.reserve(analysis->combinations.size());
   for (const Combination& combination : analysis->combinations) rows.push_back(combination.values);
+  const std::vector<Combination> trained = std::exchange(analysis->combinations, {});
+  for (ShownRow& row :
+       ShownRows(input.columns, std::exchange(rows, {}), input.equivalents, input.config_text)) {
+    analysis->combinations.push_back(trained[row.source]);
+    rows.push_back(std::move(row.values));
+  }
   analysis->grid = ArrangeByTask(input.columns, rows, input.config_text);
   const std::string title = ShortNames({input.title})[0];
   for (size_t c = 0; c < rows.size(); ++c) {
@@ -251,6 +258,7 @@ void NameCombinations(const ReportInput& input, Analysis* analysis) {
     combination.label = cell.label.empty() ? title : cell.label;
     combination.method = cell.method;
     combination.task = cell.task;
+    combination.order = c;
   }
   if (rows.size() == 1 && analysis->grid.methods[0].empty()) analysis->grid.methods[0] = title;
 }

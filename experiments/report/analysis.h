@@ -51,6 +51,7 @@ struct Combination {
   std::map<std::string, MeanEstimate> estimates;  // of those that describe the final models
   std::vector<LinkTraffic> links;                 // means over the runs that have any
   std::optional<Experiment> config;               // the config of one of the runs
+  size_t order = 0;  // its place in the sweep, which decides its colour on the page
 };
 
 // How two combinations compare.

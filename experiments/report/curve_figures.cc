@@ -31,23 +31,11 @@ const CurveGroup* GroupWith(const Combination& combination, const std::string& m
   return nullptr;
 }
 
-// Returns the place of each method among the line styles. Methods that rank high in any task come
-// first, because only kLineStyles are drawn.
-std::map<size_t, size_t> StylesOfMethods(const Analysis& analysis) {
-  std::vector<size_t> seen(analysis.grid.tasks.size());
-  std::set<std::pair<size_t, size_t>> ranks;
-  for (const Combination& combination : analysis.combinations) {
-    ranks.emplace(seen[combination.task]++, combination.method);
-  }
-  std::map<size_t, size_t> styles;
-  for (const auto& [rank, method] : ranks) styles.emplace(method, styles.size());
-  return styles;
-}
-
 LineChart CurvesOfMetric(const Analysis& analysis, const std::string& metric,
                          const HorizontalAxis& axis) {
   LineChart chart{axis.label, MetricTitle(metric), {}};
   std::tie(chart.least, chart.most) = LimitsOfMetric(metric);
+  chart.is_always_logarithmic = metric == "consensus/distance" || metric == "train/gradient_norm";
   if (analysis.grid.has_tasks()) chart.panels = analysis.grid.tasks;
   absl::string_view quantity = metric;
   const std::string on_test =
@@ -73,6 +61,18 @@ LineChart CurvesOfMetric(const Analysis& analysis, const std::string& metric,
 }
 
 }  // namespace
+
+std::map<size_t, size_t> StylesOfMethods(const Analysis& analysis) {
+  const bool do_all_fit = analysis.grid.methods.size() <= kLineStyles;
+  std::vector<size_t> seen(analysis.grid.tasks.size());
+  std::set<std::pair<size_t, size_t>> ranks;
+  for (const Combination& combination : analysis.combinations) {
+    ranks.emplace(do_all_fit ? 0 : seen[combination.task]++, combination.method);
+  }
+  std::map<size_t, size_t> styles;
+  for (const auto& [rank, method] : ranks) styles.emplace(method, styles.size());
+  return styles;
+}
 
 std::vector<NamedText> CurveFigures(const Analysis& analysis) {
   std::set<std::string> metrics;

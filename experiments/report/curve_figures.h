@@ -2,6 +2,8 @@
 #ifndef EXPERIMENTS_REPORT_CURVE_FIGURES_H_
 #define EXPERIMENTS_REPORT_CURVE_FIGURES_H_
 
+#include <cstddef>
+#include <map>
 #include <vector>
 
 #include "experiments/report/analysis.h"
@@ -15,6 +17,10 @@ namespace starling {
 // A run's last evaluation uses test data. A validation curve therefore ends with that result as a
 // mark of its own, which the table has in the columns test_x, test_mean, test_low and test_high.
 std::vector<NamedText> CurveFigures(const Analysis& analysis);
+
+// Returns each method's line style. They follow the sweep's order, so that a method keeps its style
+// when another is added. Of more than kLineStyles, those that rank high in any task come first.
+std::map<size_t, size_t> StylesOfMethods(const Analysis& analysis);
 
 }  // namespace starling
 

@@ -16,6 +16,7 @@
 #include "experiments/record/metric_names.h"
 #include "experiments/report/curve_figures.h"
 #include "experiments/report/paper_tables.h"
+#include "experiments/report/tuning_figures.h"
 
 namespace starling {
 namespace {
@@ -145,6 +146,7 @@ std::string TexNumber(const Combination& combination, const std::string& name, d
 
 std::vector<NamedText> Figures(const ReportInput& input, const Analysis& analysis) {
   std::vector<NamedText> files = CurveFigures(analysis);
+  for (NamedText& file : TuningFigures(input, analysis)) files.push_back(std::move(file));
   std::vector<const Combination*> ranked;
   std::vector<size_t> rows(analysis.grid.tasks.size());
   for (const Combination& combination : analysis.combinations) {

@@ -21,8 +21,9 @@ bool IsNamedLikeAFigure(const fs::path& file) {
   if (file.filename() == "own_models.tex" || file.filename() == "own_models.csv") return true;
   if (file.extension() != ".svg" && file.extension() != ".csv") return false;
   const std::string stem = file.stem().string();
-  return stem == "ranking" || absl::EndsWith(stem, "_over_steps") ||
-         absl::EndsWith(stem, "_over_seconds") || absl::EndsWith(stem, "_over_megabytes");
+  return stem == "ranking" || absl::StrContains(stem, "_over_tuned_") ||
+         absl::EndsWith(stem, "_over_steps") || absl::EndsWith(stem, "_over_seconds") ||
+         absl::EndsWith(stem, "_over_megabytes");
 }
 
 // Whether `report --pdf` has made the file. A figure that the user has converted stays.

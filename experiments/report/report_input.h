@@ -7,6 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "experiments/output/equivalents.h"
+
 namespace starling {
 
 // One run of the report.
@@ -31,6 +33,8 @@ struct ReportInput {
   std::vector<std::string> commands;  // the commands that repeat all this, one per line
   // The rows of trials.csv (experiments/sweep/trials.h) with its header; empty without tuning.
   std::vector<std::vector<std::string>> trials = {};
+  Equivalents equivalents = {};
+  std::vector<std::string> notes = {};  // of the runs and of tuning
 };
 
 }  // namespace starling

@@ -7,10 +7,12 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "core/files/file_io.h"
 #include "core/files/json.h"
 #include "core/status.h"
 #include "experiments/output/csv.h"
+#include "experiments/output/equivalents.h"
 #include "experiments/plan/migration/format.h"
 
 namespace starling {
@@ -88,6 +90,18 @@ absl::Status ReadTrials(const std::string& sweep_dir, ReportInput* input) {
   return absl::OkStatus();
 }
 
+// A sweep has these two files only if they are not empty.
+absl::Status ReadNotesAndEquivalents(const std::string& sweep_dir, ReportInput* input) {
+  const std::string notes = ReadFile(sweep_dir + "/logs/notes.txt").value_or("");
+  input->notes = absl::StrSplit(notes, absl::ByAnyChar("\r\n"), absl::SkipEmpty());
+  const std::string path = sweep_dir + "/equivalents.csv";
+  auto equivalents = ParseEquivalents(ReadFile(path).value_or(""));
+  if (!equivalents.ok())
+    return absl::DataLossError(absl::StrCat(path, ": ", equivalents.status().message()));
+  input->equivalents = *std::move(equivalents);
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 bool IsSweepDirectory(const std::string& directory) {
@@ -99,6 +113,7 @@ absl::StatusOr<ReportInput> ReadSweep(const std::string& sweep_dir) {
   ReportInput input;
   ASSIGN_OR_RETURN(const std::string runs, ReadFile(absl::StrCat(sweep_dir, "/runs.csv")));
   RETURN_IF_ERROR(ReadTrials(sweep_dir, &input));
+  RETURN_IF_ERROR(ReadNotesAndEquivalents(sweep_dir, &input));
   ASSIGN_OR_RETURN(input.config_text, ReadFile(absl::StrCat(sweep_dir, "/sweep.textproto")));
   const std::string path = absl::StrCat(sweep_dir, "/sweep.json");
   ASSIGN_OR_RETURN(const std::string text, ReadFile(path));

@@ -29,6 +29,7 @@ starling_library(
         "//experiments/plan/identity",
         "//experiments/recipes",
         "//experiments/sweep/expansion:definition",
+        "//experiments/sweep/expansion:preflight",
     ],
 )
 
@@ -109,12 +110,15 @@ starling_library(
 starling_library(
     name = "session",
     deps = [
+        ":notes",
         ":results",
         ":sweep_directory",
         ":trials",
         "//core:clock",
         "//core:status",
+        "//core/config:text",
         "//core/files:file_io",
+        "//experiments/output:equivalents",
         "//experiments/sweep/expansion",
         "//experiments/sweep/queue:live_view",
         "//experiments/sweep/queue:run_queue",
@@ -126,6 +130,16 @@ starling_library(
     deps = [
         "//experiments/output:task_fields",
         "//experiments/record:metric_names",
+        "//experiments/sweep/expansion",
+    ],
+)
+
+starling_library(
+    name = "notes",
+    deps = [
+        ":results",
+        ":sweep_directory",
+        "//experiments/output:combination_label",
         "//experiments/sweep/expansion",
     ],
 )

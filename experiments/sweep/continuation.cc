@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <memory>
 #include <optional>
 #include <set>
 #include <system_error>
@@ -19,6 +20,7 @@
 #include "core/status.h"
 #include "experiments/plan/identity/identity.h"
 #include "experiments/recipes/recipes.h"
+#include "experiments/sweep/expansion/preflight.h"
 
 namespace starling {
 namespace {
@@ -197,6 +199,8 @@ absl::StatusOr<PlacedSweep> PlaceSweep(const SweepSource& source, const std::str
     definition.stored_runs = StoredRuns::Read(place.File("configs"));
     notes = RecipeNotes(source, definition);
   }
+  definition.preflight = std::make_shared<Preflight>(
+      [place](const std::string& id) { return IsFinished(place.StateOf(id)); });
   return PlacedSweep{std::move(definition), place, std::move(notes)};
 }
 

@@ -29,7 +29,8 @@ bool AreComparable(const Sweep& sweep, const Expansion& expansion, const SweepRu
     std::set<std::string> task;
     for (const std::string& assignment : expansion.combinations[run.combination].assignments) {
       const std::string path = assignment.substr(0, assignment.find('='));
-      if (BelongsToTask(path) && !absl::c_linear_search(tuned, path)) task.insert(assignment);
+      const bool is_task = BelongsToTask(path) || absl::c_linear_search(sweep.task_axis(), path);
+      if (is_task && !absl::c_linear_search(tuned, path)) task.insert(assignment);
     }
     return task;
   };

@@ -9,9 +9,12 @@
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "core/clock.h"
+#include "core/config/text.h"
 #include "core/files/file_io.h"
 #include "core/status.h"
+#include "experiments/output/equivalents.h"
 #include "experiments/sweep/expansion/search.h"
+#include "experiments/sweep/notes.h"
 #include "experiments/sweep/results.h"
 #include "experiments/sweep/trials.h"
 
@@ -20,6 +23,17 @@ namespace {
 
 // So many values of each combination run with all seeds of tuning.
 constexpr size_t kFinalists = 2;
+
+// Scripts look up the comparisons of sweeps up to this format by labels with all values.
+constexpr int kLastFormatWithWholeLabels = 4;
+
+// Leaves no file of an earlier definition.
+absl::Status WriteUnlessEmpty(const std::string& path, const std::string& text) {
+  if (!text.empty()) return WriteFileAtomically(path, text, Until::kVisible);
+  std::error_code absent;
+  std::filesystem::remove(path, absent);
+  return absl::OkStatus();
+}
 
 }  // namespace
 
@@ -182,8 +196,9 @@ absl::StatusOr<std::string> SweepSession::SearchText() {
   if (SearchTrials(sweep()) == 0) return "";
   ASSIGN_OR_RETURN(const Expansion* tuning, Tuning());
   if (!IsOver(*tuning)) return "";
-  ASSIGN_OR_RETURN(const std::vector<int> chosen, ChooseTuned(definition_, directory_, *tuning, 1));
-  return TrialsText(definition_, *tuning, ReadResults(directory_, *tuning, sweep().tune_metric()),
+  const Expansion shown = AsShown(*tuning);
+  ASSIGN_OR_RETURN(const std::vector<int> chosen, ChooseTuned(definition_, directory_, shown, 1));
+  return TrialsText(definition_, shown, ReadResults(directory_, shown, sweep().tune_metric()),
                     chosen);
 }
 
@@ -216,10 +231,53 @@ absl::Status SweepSession::WriteResults() {
   }
   ASSIGN_OR_RETURN(const Expansion* final, Final());
   if (final == nullptr) return absl::OkStatus();
+  RETURN_IF_ERROR(
+      WriteUnlessEmpty(directory_.RefusalsPath(), definition_.preflight->RefusalsCsv()));
   const auto rows = ReadResults(directory_, *final, sweep().metric());
   RETURN_IF_ERROR(write("runs.csv", RunsCsv(*final, rows, sweep().metric())));
   RETURN_IF_ERROR(write("summary.csv", SummaryCsv(sweep(), *final, rows)));
-  return write("differences.csv", DifferencesCsv(sweep(), *final, rows));
+  RETURN_IF_ERROR(WriteUnlessEmpty(directory_.File("equivalents.csv"),
+                                   EquivalentsCsv(EquivalentsOf(sweep(), first_))));
+  const Expansion shown = AsShown(*final);
+  return write("differences.csv",
+               DifferencesCsv(sweep(), shown, ReadResults(directory_, shown, sweep().metric())));
+}
+
+Expansion SweepSession::AsShown(const Expansion& stage) const {
+  if (definition_.origin.format <= kLastFormatWithWholeLabels && sweep().task_axis().empty())
+    return stage;
+  std::vector<std::vector<std::string>> rows;
+  rows.reserve(stage.combinations.size());
+  for (const SweepCombination& combination : stage.combinations) rows.push_back(combination.values);
+  std::vector<std::vector<SweepRun>> runs(rows.size());
+  for (const SweepRun& run : stage.runs) runs[run.combination].push_back(run);
+  Expansion shown;
+  shown.columns = stage.columns;
+  for (ShownRow& row :
+       ShownRows(stage.columns, rows, EquivalentsOf(sweep(), first_), PrintText(sweep()))) {
+    for (const SweepRun& run : runs[row.source]) {
+      shown.runs.emplace_back(run).combination = static_cast<int>(shown.combinations.size());
+    }
+    shown.combinations.emplace_back(stage.combinations[row.source]).values = std::move(row.values);
+  }
+  return shown;
+}
+
+absl::StatusOr<std::string> SweepSession::WriteNotes() {
+  ASSIGN_OR_RETURN(const Expansion* final, Final());
+  if (final == nullptr) return "";
+  Expansion trials;
+  std::string ties;
+  if (tunes()) {
+    ASSIGN_OR_RETURN(const Expansion* tuning, Tuning());
+    trials = AsShown(*tuning);
+    ties =
+        WarningsOfTies(definition_, trials, ReadResults(directory_, trials, sweep().tune_metric()));
+  }
+  const Expansion shown = AsShown(*final);
+  const std::string text = NotesOfRuns(directory_, {&shown, &trials}) + ties;
+  RETURN_IF_ERROR(WriteUnlessEmpty(directory_.File("logs/notes.txt"), text));
+  return text;
 }
 
 }  // namespace starling

@@ -65,6 +65,12 @@ class SweepSession {
   // tuning.csv and trials.csv about those that chose them, if there are any.
   absl::Status WriteResults();
 
+  // Writes logs/notes.txt (notes.h) once the final runs are known, and returns its text.
+  absl::StatusOr<std::string> WriteNotes();
+
+  // Returns a stage with its combinations as comparisons show them (ShownRows).
+  Expansion AsShown(const Expansion& stage) const;
+
   // Returns whether every run that counts has a result.
   absl::StatusOr<bool> IsComplete();
 

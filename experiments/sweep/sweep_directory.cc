@@ -107,8 +107,8 @@ absl::StatusOr<std::optional<SweepOrigin>> SweepDirectory::ReadOrigin() const {
   return origin;
 }
 
-absl::Status SweepDirectory::Begin(const Sweep& sweep, const std::string& build, bool accept_build,
-                                   const SweepOrigin& origin) const {
+absl::Status SweepDirectory::CheckMayBegin(const Sweep& sweep, const std::string& build,
+                                           bool accept_build) const {
   RETURN_IF_ERROR(ReadOrigin().status());
   const std::string definition = File("sweep.textproto");
   std::error_code error;
@@ -120,7 +120,6 @@ absl::Status SweepDirectory::Begin(const Sweep& sweep, const std::string& build,
           "--sweep_dir=", path_, " holds something that is no sweep; name another directory"));
     }
   }
-  const std::string text = WithFormat(PrintText(sweep), origin.format);
   if (fs::exists(definition, error)) {
     Sweep before;
     RETURN_IF_ERROR(LoadText(definition, &before));
@@ -146,6 +145,16 @@ absl::Status SweepDirectory::Begin(const Sweep& sweep, const std::string& build,
           "--sweep_dir=", path_, " was begun by build ", begun, ", and this is ", build,
           "; their results may differ. --accept_build continues the sweep anyway"));
     }
+  }
+  return absl::OkStatus();
+}
+
+absl::Status SweepDirectory::Begin(const Sweep& sweep, const std::string& build, bool accept_build,
+                                   const SweepOrigin& origin) const {
+  RETURN_IF_ERROR(CheckMayBegin(sweep, build, accept_build));
+  const std::string definition = File("sweep.textproto");
+  const std::string text = WithFormat(PrintText(sweep), origin.format);
+  if (std::error_code error; fs::exists(definition, error)) {
     // The tables are made again, from this definition and the runs that are there now.
     if (ReadFile(definition).value_or("") != text || HasLostFinishedRuns(*this)) {
       RETURN_IF_ERROR(CopyRecord(path_).status());

@@ -7,6 +7,7 @@
 //   started claims/<id>           a file that the launcher of the run has locked (flock)
 //   outcomes/<id>.json    how the run ended; only runs that are over have this file
 //   runs.csv  summary.csv  differences.csv  report.html      the results
+//   logs/notes.txt  equivalents.csv                          what the report says beside them
 //
 // Every file is written whole or not at all.
 #ifndef EXPERIMENTS_SWEEP_SWEEP_DIRECTORY_H_
@@ -60,6 +61,12 @@ class SweepDirectory {
   // began it and `accept_build` is false, or if the directory holds something else.
   absl::Status Begin(const Sweep& sweep, const std::string& build, bool accept_build,
                      const SweepOrigin& origin = {}) const;
+
+  // The runs that the pre-flight checks have refused (expansion/preflight.h).
+  std::string RefusalsPath() const { return File("logs/refusals.csv"); }
+
+  // Makes the checks of Begin, and writes nothing.
+  absl::Status CheckMayBegin(const Sweep& sweep, const std::string& build, bool accept_build) const;
 
   // Returns the origin of the sweep in the directory, and nothing if there is none. Returns
   // FAILED_PRECONDITION if it has a newer format.

@@ -9,7 +9,10 @@ py_library(
         "stateful.py",
         "support.py",
     ],
-    data = ["//docs:methods/tracking.py"],
+    data = [
+        "//docs:methods/demuon.py",
+        "//docs:methods/tracking.py",
+    ],
     imports = ["."],
     tags = ["torch"],
 )
@@ -32,6 +35,16 @@ package_test(
     name = "in_runs_test",
     size = "large",
     tags = ["mpi"],
+    deps = [
+        ":support",
+        "//tools:quick_start",
+    ],
+)
+
+package_test(
+    name = "research_test",
+    size = "medium",
+    data = ["directed.py"],
     deps = [
         ":support",
         "//tools:quick_start",

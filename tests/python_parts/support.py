@@ -10,6 +10,7 @@ import samples
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.append(os.path.join(ROOT, "docs", "methods"))
 
+import demuon  # noqa: E402, F401
 import tracking  # noqa: E402, F401
 
 STEPS, LR = 10, 0.1

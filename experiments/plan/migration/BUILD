@@ -47,6 +47,7 @@ starling_library(
         "//core:status",
         "//core/config:resolve",
         "//core/config:text",
+        "//core/python:part_arguments",
         "//experiments/plan:experiment_cc_proto",
         "//third_party/protobuf",
     ],

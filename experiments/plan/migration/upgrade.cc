@@ -12,6 +12,7 @@
 #include "core/config/resolve.h"
 #include "core/config/text.h"
 #include "core/plugin_table.h"
+#include "core/python/part_arguments.h"
 #include "core/status.h"
 #include "experiments/plan/migration/earlier_defaults.h"
 #include "experiments/plan/migration/field_changes.h"
@@ -133,7 +134,7 @@ absl::Status SetExperimentField(Experiment* config, absl::string_view assignment
     return absl::OkStatus();
   }
   std::vector<std::string> dropped;
-  RETURN_IF_ERROR(SetField(config, assignment, &dropped));
+  RETURN_IF_ERROR(SetField(config, AsAssignmentOfField(*config, assignment), &dropped));
   notes->insert(notes->end(), dropped.begin(), dropped.end());
   // A sweep shows only `upgrade_notes` unasked. What another plug-in's name drops is no surprise.
   if (upgrade_notes != nullptr && !absl::EndsWith(path, ".name")) {

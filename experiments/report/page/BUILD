@@ -28,6 +28,7 @@ starling_library(
         "//experiments/record:metric_names",
         "//experiments/report:analysis",
         "//experiments/report:report_input",
+        "//experiments/report:tuning_figures",
     ],
 )
 

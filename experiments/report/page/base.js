@@ -6,9 +6,10 @@
 //   combinations  by task, best first: label, values, method, task, runs (indices), score {count, mean, deviation, low,
 //                 high}, scores (of the seeds), left_out {status: count}, unfinished, numbers,
 //                 curves [{step, seconds, megabytes, curves: {metric: {mean, half, limits}}}], links,
-//                 topology (index), workers
+//                 topology (index), workers, order (in the sweep)
 //   runs          id, status, seed, values, score, numbers, message, state_digest
 //   trials        the rows of trials.csv with its header, or none
+//   tuning_figures, notes   SVG texts, and lines
 //   topologies    as `starling describe topology --json`, and workers_per_node; with stages, if
 //                 what it calls workers are replicas of so many workers
 //   comparisons   a, b (combinations), difference, p, adjusted, verdict, text; all_pairs

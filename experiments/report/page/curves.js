@@ -45,11 +45,13 @@ function metricsOf(wanted) {
 }
 
 function goodForLogarithm(metric) {
+  const isDistance = metric === 'consensus/distance' || metric === 'train/gradient_norm';
   let low = Infinity, high = 0;
   for (const i of view.shown) {
     const curve = curveOf(data.combinations[i], metric);
     for (const value of curve ? curve.mean : []) {
-      if (value === null) continue;
+      if (value === null || (isDistance && value === 0)) continue;
+      if (isDistance) return true;
       if (value <= 0) return false;
       low = Math.min(low, value);
       high = Math.max(high, value);
@@ -71,8 +73,8 @@ function curveChart(metric, parent) {
     toggle.setAttribute('aria-label', metric + ': ' + toggle.textContent + ', change it');
     chart.show({axis: axisLabel(), logarithmic, curves: data.combinations.flatMap((combination, i) => {
       const curve = view.shown.has(i) ? curveOf(combination, metric) : null;
-      return curve ? [{...curve, label: combination.label, colour: styleValue('--c' + i % colours),
-        dashed: isDashed(i) || combination.unfinished}] : [];
+      return curve ? [{...curve, label: combination.label, colour: styleValue('--c' + combination.order % colours),
+        dashed: isDashed(combination.order) || combination.unfinished}] : [];
     })});
   }
   refresh();
@@ -95,10 +97,10 @@ function legend() {
   return h('div', {class: 'legend', role: 'group', 'aria-label': 'Shown combinations'},
       ...data.combinations.map((combination, i) => {
         if (combination.curves.length === 0) return null;
-        const dashed = isDashed(i) || combination.unfinished;
+        const dashed = isDashed(combination.order) || combination.unfinished;
         return legendButton(view.shown, i,
             h('span', {class: 'line' + (dashed ? ' dashed' : ''),
-              style: 'border-color: ' + colourVariable(i)}),
+              style: 'border-color: ' + colourVariable(combination.order)}),
             combination.label + (combination.unfinished ? ' (unfinished)' : ''));
       }));
 }

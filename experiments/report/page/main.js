@@ -1,5 +1,7 @@
 // Puts the report together.
 overviewSection();
+section('notes').hidden = data.notes.length === 0;
+section('notes').append(h('ul', {}, ...data.notes.map((note) => h('li', {}, note))));
 curveSections();
 networkSection();
 timeSection();

@@ -17,6 +17,7 @@
 #include "experiments/record/metric_names.h"
 #include "experiments/report/page/network.h"
 #include "experiments/report/page/page_parts.h"
+#include "experiments/report/tuning_figures.h"
 
 namespace starling {
 namespace {
@@ -81,6 +82,7 @@ Json CombinationsJson(const Analysis& analysis, Json* topologies) {
                  {"values", combination.values},
                  {"method", combination.method},
                  {"task", combination.task},
+                 {"order", combination.order},
                  {"runs", combination.runs},
                  {"score", EstimateJson(combination.score)},
                  {"left_out", combination.left_out},
@@ -152,13 +154,21 @@ Json RunsJson(const ReportInput& input, const Analysis& analysis) {
   return list;
 }
 
+Json TuningFiguresJson(const ReportInput& input, const Analysis& analysis) {
+  Json figures = Json::array();
+  for (const NamedText& file : TuningFigures(input, analysis)) {
+    if (absl::EndsWith(file.name, ".svg")) figures.push_back(file.text);
+  }
+  return figures;
+}
+
 // Returns the trials with short values in the columns that name their method and task.
 Json TrialsJson(const ReportInput& input) {
   if (input.trials.empty()) return Json::array();
   const std::vector<std::string>& header = input.trials[0];
   const std::vector<std::string> fixed(header.begin(),
                                        std::find(header.begin(), header.end(), "trial"));
-  Json rows = ShortRows(fixed, {input.trials.begin() + 1, input.trials.end()});
+  Json rows = ShortRows(fixed, ShownTrials(input));
   rows.insert(rows.begin(), Json(header));
   return rows;
 }
@@ -220,6 +230,8 @@ std::string PageJson(const ReportInput& input, const Analysis& analysis) {
                      {"combinations", combinations},
                      {"runs", RunsJson(input, analysis)},
                      {"trials", TrialsJson(input)},
+                     {"tuning_figures", TuningFiguresJson(input, analysis)},
+                     {"notes", input.notes},
                      {"topologies", topologies},
                      {"all_pairs", analysis.all_pairs},
                      {"comparisons", ComparisonsJson(input, analysis)},

@@ -44,6 +44,10 @@ function tuningSection() {
       textCell(chosen ? get(chosen, 'edge') : '')];
   })), h('p', {class: 'note'}, 'These values come from the seeds of tuning, and the chosen ones ' +
       'are optimistic. All other sections show fresh seeds.'));
+  for (const svg of data.tuning_figures) {
+    parent.append(h('img', {class: 'figure', alt: metric + ' over a tuned field',
+      src: 'data:image/svg+xml,' + encodeURIComponent(svg)}));
+  }
   for (const [label, trials] of groups) {
     const paths = tuned.filter((path) => trials.some((row) => get(row, path) !== ''));
     const ranked = [...trials].sort((a, b) => get(a, 'rank') - get(b, 'rank'));

@@ -5,6 +5,7 @@ package(default_visibility = ["//experiments:__subpackages__", "//tests:__subpac
 starling_library(
     name = "definition",
     deps = [
+        ":preflight",
         ":stored_runs",
         "//core:status",
         "//core/config:problem",
@@ -32,6 +33,7 @@ starling_library(
         ":definition",
         ":field_value",
         ":metric_check",
+        ":preflight",
         ":run_id",
         ":search_range",
         "//core:status",
@@ -39,6 +41,7 @@ starling_library(
         "//core/random",
         "//experiments/launch:jobs",
         "//experiments/output:combination_label",
+        "//experiments/output:equivalents",
         "//experiments/plan:experiment_cc_proto",
         "//experiments/plan:resolve_experiment",
         "//experiments/plan/identity:fingerprints",
@@ -108,6 +111,7 @@ starling_library(
         "//core:plugin_table",
         "//core/config:fields",
         "//core/config:resolve",
+        "//core/python:part_arguments",
         "//third_party/protobuf",
     ],
 )
@@ -153,5 +157,13 @@ starling_library(
         "//experiments/plan/identity:fingerprints",
         "//experiments/plan/migration:upgrade",
         "//experiments/record:module_record",
+    ],
+)
+
+starling_library(
+    name = "preflight",
+    deps = [
+        "//experiments/launch:jobs",
+        "//experiments/output:csv",
     ],
 )

@@ -167,6 +167,11 @@ class Checker {
       CheckAxis(sweep_.axis(i), absl::StrCat("axis[", i, "]"), sweep_.combine() == Sweep::RANDOM,
                 &paths_);
     }
+    for (const std::string& path : sweep_.task_axis()) {
+      if (paths_.count(path) > 0) continue;
+      Add("task_axis", absl::StrCat("task_axis is \"", path, "\", but the paths of the axes are [",
+                                    absl::StrJoin(paths_, ", "), "]"));
+    }
     for (int i = 0; i < sweep_.tune_size(); ++i) {
       CheckAxis(sweep_.tune(i), absl::StrCat("tune[", i, "]"), /*may_draw=*/true, &paths_);
     }

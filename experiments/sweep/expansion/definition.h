@@ -2,6 +2,7 @@
 #ifndef EXPERIMENTS_SWEEP_EXPANSION_DEFINITION_H_
 #define EXPERIMENTS_SWEEP_EXPANSION_DEFINITION_H_
 
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -9,6 +10,7 @@
 #include "absl/strings/string_view.h"
 #include "core/config/problem.h"
 #include "experiments/record/metric_names.h"
+#include "experiments/sweep/expansion/preflight.h"
 #include "experiments/sweep/expansion/stored_runs.h"
 #include "experiments/sweep/origin.h"
 #include "experiments/sweep/sweep.pb.h"
@@ -33,6 +35,7 @@ struct SweepDefinition {
   std::vector<RecipeUse> recipe_uses;
   StoredRuns stored_runs;                  // of the directory in which the sweep is resumed
   std::vector<std::string> upgrade_notes;  // on deprecated fields in --set
+  std::shared_ptr<Preflight> preflight = std::make_shared<Preflight>();  // of all its stages
 };
 
 // Reads the definition `text`, which stands in `file`, and applies the changes of --set ("seeds=3",

@@ -16,50 +16,66 @@
 namespace starling {
 
 Expander::Expander(const SweepDefinition& definition, std::vector<std::string> columns)
-    : sweep_(definition.sweep), stored_runs_(definition.stored_runs) {
+    : sweep_(definition.sweep),
+      stored_runs_(definition.stored_runs),
+      preflight_(*definition.preflight) {
   base_.format = definition.origin.format;
   base_.config = sweep_.base();
   base_.locations = definition.base_locations;
   expansion_.columns = std::move(columns);
 }
 
-absl::Status Expander::Add(SweepCombination combination, const std::vector<int>& seeds) {
-  const std::string point = CombinationLabel(expansion_.columns, combination.values);
-  std::string reason;
-  absl::StatusOr<Job> job = MakeJob(combination, &reason);
-  if (!job.ok()) {
-    if (!sweep_.drop_illegal() || !absl::IsInvalidArgument(job.status())) {
-      return WithContext(job.status(), point.empty() ? "base" : point);
-    }
-    reason = std::string(job.status().message());
-  }
+absl::StatusOr<std::vector<SweepRun>> Expander::MakeRuns(SweepCombination* combination,
+                                                         const std::vector<int>& seeds,
+                                                         std::string* why_excluded) {
+  ASSIGN_OR_RETURN(Job job, MakeJob(*combination, why_excluded));
   std::vector<SweepRun> runs;
+  if (!why_excluded->empty()) return runs;
+  std::vector<std::string> ids;
   for (const int seed : seeds) {
-    if (!reason.empty()) break;
-    SweepRun run;
+    SweepRun& run = runs.emplace_back();
     run.combination = static_cast<int>(expansion_.combinations.size());
-    run.config = job->config;
-    run.seed = job->config.seed() + seed;
+    run.config = job.config;
+    run.seed = job.config.seed() + seed;
     run.config.set_seed(run.seed);
-    run.fingerprints = job->plan->fingerprints;
+    run.fingerprints = job.plan->fingerprints;
     run.format = base_.format;
-    const std::string id = RunId(run.config, run.fingerprints, combination.assignments);
+    const std::string id = RunId(run.config, run.fingerprints, combination->assignments);
     const std::string stored_id =
-        stored_runs_.IdOf(run.config, run.fingerprints, combination.assignments);
-    run.id = stored_runs_.IdForModules(stored_id, run.config, &job->upgrade_notes);
+        stored_runs_.IdOf(run.config, run.fingerprints, combination->assignments);
+    run.id = stored_runs_.IdForModules(stored_id, run.config, &job.upgrade_notes);
     run.has_earlier_id = run.id == stored_id && stored_id != id;
-    const auto [same, is_new] = points_.insert({run.id, point});
-    if (!is_new) reason = absl::StrCat("the same run as ", same->second);
-    runs.push_back(std::move(run));
+    ids.push_back(run.id);
+  }
+  RETURN_IF_ERROR(preflight_.Verify(ids, &job));
+  combination->notes = std::move(job.notes);
+  combination->upgrade_notes = std::move(job.upgrade_notes);
+  return runs;
+}
+
+absl::Status Expander::Add(SweepCombination combination, const std::vector<int>& seeds) {
+  std::string reason;
+  absl::StatusOr<std::vector<SweepRun>> runs = MakeRuns(&combination, seeds, &reason);
+  if (!runs.ok()) {
+    if (!sweep_.drop_illegal() || !absl::IsInvalidArgument(runs.status())) {
+      const std::string point = CombinationLabel(expansion_.columns, combination.values);
+      return WithContext(runs.status(), point.empty() ? "base" : point);
+    }
+    reason = std::string(runs.status().message());
   }
   if (!reason.empty()) {
     expansion_.dropped.push_back({std::move(combination.values), std::move(reason)});
     return absl::OkStatus();
   }
-  combination.notes = job->notes;
-  combination.upgrade_notes = job->upgrade_notes;
+  for (const SweepRun& run : *runs) {
+    const auto [same, is_new] = points_.insert({run.id, combination.values});
+    if (is_new) continue;
+    reason = "the same run as " + CombinationLabel(expansion_.columns, same->second);
+    expansion_.dropped.push_back({std::move(combination.values), std::move(reason), same->second});
+    return absl::OkStatus();
+  }
   expansion_.combinations.push_back(std::move(combination));
-  for (SweepRun& run : runs) expansion_.runs.push_back(std::move(run));
+  for (SweepRun& run : *runs) expansion_.runs.push_back(std::move(run));
   return absl::OkStatus();
 }
 
@@ -85,7 +101,7 @@ absl::StatusOr<Job> Expander::MakeJob(const SweepCombination& combination,
   ASSIGN_OR_RETURN(Job job, Vary(base_, combination.assignments));
   *why_excluded = WhyExcluded(job.config);
   if (!why_excluded->empty()) return job;
-  RETURN_IF_ERROR(MakeReady(&job));
+  RETURN_IF_ERROR(PlanWithoutVerifying(&job));
   RETURN_IF_ERROR(CheckTargets(absl::MakeConstSpan(&job, 1)));
   RETURN_IF_ERROR(CheckMetric(*job.plan, sweep_.metric()));
   if (Tunes(sweep_)) RETURN_IF_ERROR(CheckMetric(*job.plan, sweep_.tune_metric()));

@@ -12,6 +12,7 @@
 #include "experiments/launch/jobs.h"
 #include "experiments/sweep/expansion/definition.h"
 #include "experiments/sweep/expansion/expansion.h"
+#include "experiments/sweep/expansion/preflight.h"
 
 namespace starling {
 
@@ -37,7 +38,12 @@ class Expander {
   absl::StatusOr<Experiment> ConfigWith(const std::vector<std::string>& assignments) const;
 
  private:
-  // Makes the run of a combination ready, unless it is excluded. Then `why_excluded` says why.
+  // Returns the runs of a combination, and fills in its notes.
+  absl::StatusOr<std::vector<SweepRun>> MakeRuns(SweepCombination* combination,
+                                                 const std::vector<int>& seeds,
+                                                 std::string* why_excluded);
+
+  // Plans the run of a combination, unless it is excluded. Then `why_excluded` says why.
   absl::StatusOr<Job> MakeJob(const SweepCombination& combination, std::string* why_excluded);
 
   // Returns "" if the config is not excluded. A condition holds if making it true changes nothing.
@@ -45,10 +51,11 @@ class Expander {
 
   const Sweep& sweep_;
   const StoredRuns& stored_runs_;
+  Preflight& preflight_;
   Job base_;
   Expansion expansion_;
-  std::map<std::string, std::string> points_;  // by id
-  std::shared_ptr<const Dataset> dataset_;     // kept so that the next plan need not read it again
+  std::map<std::string, std::vector<std::string>> points_;  // the values, by id
+  std::shared_ptr<const Dataset> dataset_;  // kept so that the next plan need not read it again
 };
 
 // Returns INVALID_ARGUMENT if all combinations were dropped.

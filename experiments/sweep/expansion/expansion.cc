@@ -4,6 +4,7 @@
 #include <cmath>
 #include <map>
 #include <numeric>
+#include <set>
 #include <utility>
 
 #include "absl/strings/numbers.h"
@@ -33,7 +34,8 @@ std::string DrawnValue(const Axis& axis, Random* random) {
 
 // Rounds the values that were drawn for integer fields. The arm and earlier axes may choose the
 // plug-in that a field belongs to.
-Point WithIntegers(Point point, const Sweep& sweep, const SweepArm& arm, const Expander& expander) {
+absl::StatusOr<Point> WithIntegers(Point point, const Sweep& sweep, const SweepArm& arm,
+                                   const Expander& expander) {
   if (sweep.combine() != Sweep::RANDOM) return point;
   std::vector<std::string> assignments(arm.set().begin(), arm.set().end());
   for (const Axis& axis : sweep.axis()) {
@@ -41,7 +43,9 @@ Point WithIntegers(Point point, const Sweep& sweep, const SweepArm& arm, const E
     double value = 0;
     if (axis.values().empty() && absl::SimpleAtod(text, &value)) {
       const auto config = expander.ConfigWith(assignments);
-      const auto* field = config.ok() ? ReadField(*config, axis.path()).field : nullptr;
+      if (!config.ok()) return point;  // The combination will be refused or dropped.
+      ASSIGN_OR_RETURN(const auto* field,
+                       FieldOfRange(*config, axis.path(), axis.min(), axis.max()));
       const double least = std::ceil(axis.min());
       const double most = std::floor(axis.max());
       if (field != nullptr && HoldsIntegers(*field) && value != std::round(value) &&
@@ -156,7 +160,7 @@ absl::StatusOr<Expansion> ExpandSweep(const SweepDefinition& definition) {
   for (const SweepArm& arm : arms) {
     const std::vector<Point> tuned = searches ? std::vector<Point>(1) : Grid(TunedFor(arm, sweep));
     for (const Point& drawn : points) {
-      const Point point = WithIntegers(drawn, sweep, arm, expander);
+      ASSIGN_OR_RETURN(const Point point, WithIntegers(drawn, sweep, arm, expander));
       for (const Point& tuning : tuned) {
         SweepCombination& combination = combinations.emplace_back();
         if (arm.has_name()) combination.values.push_back(arm.name());
@@ -220,6 +224,23 @@ std::vector<std::vector<int>> TuningGroups(const SweepDefinition& definition,
     groups[group->second].push_back(static_cast<int>(i));
   }
   return groups;
+}
+
+Equivalents EquivalentsOf(const Sweep& sweep, const Expansion& first) {
+  const size_t fixed = first.columns.size() - TunedPaths(sweep).size();
+  const auto untuned = [&](std::vector<std::string> values) {
+    values.resize(fixed);
+    return values;
+  };
+  std::set<std::vector<std::string>> seen;
+  for (const SweepCombination& combination : first.combinations)
+    seen.insert(untuned(combination.values));
+  Equivalents equivalents;
+  for (const Dropped& dropped : first.dropped) {
+    if (dropped.same_as.empty() || !seen.insert(untuned(dropped.values)).second) continue;
+    equivalents.emplace(untuned(dropped.same_as), untuned(dropped.values));
+  }
+  return equivalents;
 }
 
 std::string ExpansionText(const Expansion& expansion) {

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "experiments/output/equivalents.h"
 #include "experiments/plan/experiment.pb.h"
 #include "experiments/plan/identity/fingerprints.h"
 #include "experiments/plan/migration/format_version.h"
@@ -45,6 +46,7 @@ struct SweepRun {
 struct Dropped {
   std::vector<std::string> values;
   std::string reason;
+  std::vector<std::string> same_as{};  // the values of the combination whose runs it would repeat
 };
 
 struct Expansion {
@@ -73,6 +75,9 @@ absl::StatusOr<Expansion> ExpandChosen(const SweepDefinition& definition, const 
 // Groups the combinations of the first stage. Those in a group differ only in what is tuned.
 std::vector<std::vector<int>> TuningGroups(const SweepDefinition& definition,
                                            const Expansion& first);
+
+// Returns the combinations of the first stage that were dropped for repeating others.
+Equivalents EquivalentsOf(const Sweep& sweep, const Expansion& first);
 
 // Returns what --dry_run shows: all runs, the fields that were dropped, and how many combinations
 // were dropped for which reason.

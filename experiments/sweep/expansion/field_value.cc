@@ -1,5 +1,6 @@
 #include "experiments/sweep/expansion/field_value.h"
 
+#include <cmath>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -13,7 +14,9 @@
 #include "core/config/fields.h"
 #include "core/config/resolve.h"
 #include "core/plugin_table.h"
+#include "core/python/part_arguments.h"
 #include "google/protobuf/text_format.h"
+#include "google/protobuf/wrappers.pb.h"
 
 namespace starling {
 namespace {
@@ -54,6 +57,9 @@ std::string TextOf(const Message& message, const FieldDescriptor& field, int ind
 }  // namespace
 
 FieldValue ReadField(const Message& config, absl::string_view path) {
+  if (const auto argument = PartArgumentAt(config, path)) {
+    return {nullptr, argument->call.Get(argument->keyword)};
+  }
   const Halves steps = absl::StrSplit(absl::StripAsciiWhitespace(path), absl::MaxSplits('.', 1));
   const Halves step = absl::StrSplit(steps.first, absl::MaxSplits('[', 1));
   const FieldDescriptor* field = config.GetDescriptor()->FindFieldByName(std::string(step.first));
@@ -77,6 +83,24 @@ FieldValue ReadField(const Message& config, absl::string_view path) {
   if (info == nullptr) return {};
   const auto unpacked = UnpackedConfig(*info, plugin);
   return unpacked.ok() ? ReadField(**unpacked, rest) : FieldValue{};
+}
+
+absl::StatusOr<const FieldDescriptor*> FieldOfRange(const Message& config, absl::string_view path,
+                                                    double min, double max) {
+  const auto argument = PartArgumentAt(config, path);
+  if (!argument) return ReadField(config, path).field;
+  const FieldDescriptor* const real = google::protobuf::DoubleValue::descriptor()->field(0);
+  if (min != std::floor(min) || max != std::floor(max) || max - min <= 1) return real;
+  const std::string value = argument->call.Get(argument->keyword);
+  if (value.empty()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the range of ", path, " may be of integers or of real numbers; say which by passing ",
+        argument->keyword, "=", min, " or ", argument->keyword, "=", min, ".0 in ",
+        argument->call.text()));
+  }
+  int64_t whole = 0;
+  return absl::SimpleAtoi(value, &whole) ? google::protobuf::Int64Value::descriptor()->field(0)
+                                         : real;
 }
 
 bool HoldsIntegers(const FieldDescriptor& field) {

@@ -4,6 +4,7 @@
 
 #include <string>
 
+#include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "google/protobuf/descriptor.h"
 #include "google/protobuf/message.h"
@@ -17,6 +18,11 @@ struct FieldValue {
 
 // `path` may lead into the config of a plug-in and into lists: "param_group[0].lr".
 FieldValue ReadField(const google::protobuf::Message& config, absl::string_view path);
+
+// Returns the field whose type and limits a range from `min` to `max` has, or null. For an argument
+// of a part in Python, that follows from the range and from the argument's value in the config.
+absl::StatusOr<const google::protobuf::FieldDescriptor*> FieldOfRange(
+    const google::protobuf::Message& config, absl::string_view path, double min, double max);
 
 bool HoldsIntegers(const google::protobuf::FieldDescriptor& field);
 

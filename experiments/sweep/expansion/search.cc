@@ -79,15 +79,16 @@ absl::Status FindRanges(const Expander& expander, const SweepCombination& untune
   for (Dimension& dimension : *dimensions) {
     if (!dimension.axis.has_min()) continue;
     const std::string& path = dimension.axis.path();
-    const FieldValue own = ReadField(config, path);
-    if (own.field == nullptr) {
+    ASSIGN_OR_RETURN(const auto* field,
+                     FieldOfRange(config, path, dimension.axis.min(), dimension.axis.max()));
+    if (field == nullptr) {
       // Assigning to it says best what is wrong with the path.
       std::vector<std::string> assignments = untuned.assignments;
       assignments.push_back(absl::StrCat(path, "=", dimension.axis.min()));
       RETURN_IF_ERROR(expander.ConfigWith(assignments).status());
       return absl::InvalidArgumentError(absl::StrCat(path, " is no field that has a range"));
     }
-    ASSIGN_OR_RETURN(dimension.range, SearchRange::Of(dimension.axis, *own.field));
+    ASSIGN_OR_RETURN(dimension.range, SearchRange::Of(dimension.axis, *field));
   }
   return absl::OkStatus();
 }
@@ -161,7 +162,9 @@ std::vector<FieldAtEdge> EdgesOf(const Sweep& sweep, const Expansion& trials,
   const auto run = std::find_if(trials.runs.begin(), trials.runs.end(),
                                 [&](const SweepRun& other) { return other.combination == winner; });
   for (const Dimension& dimension : DimensionsOf(sweep, trials.columns, best)) {
-    const auto* field = ReadField(run->config, dimension.axis.path()).field;
+    const Axis& axis = dimension.axis;
+    const auto* field =
+        FieldOfRange(run->config, axis.path(), axis.min(), axis.max()).value_or(nullptr);
     double value = 0;
     if (!dimension.axis.has_min() || field == nullptr ||
         !absl::SimpleAtod(best.values[dimension.column], &value)) {
@@ -195,17 +198,19 @@ absl::StatusOr<Expansion> ExpandTrials(const SweepDefinition& definition,
   Expansion trials = expander.Take();
   // Groups may share some runs. One that shares all, such as another topology under all-reduce,
   // is dropped.
-  std::map<std::vector<std::string>, std::string> labels;  // by the ids of a group's runs
+  std::map<std::vector<std::string>, std::vector<std::string>> values_by_ids;
   for (const SweepCombination& combination : untuned) {
     ASSIGN_OR_RETURN(Expansion group, TrialsOf(definition.sweep, columns, combination, &expander));
     std::vector<std::string> ids;
     ids.reserve(group.runs.size());
     for (const SweepRun& run : group.runs) ids.push_back(run.id);
-    const auto [same, is_new] = labels.emplace(ids, CombinationLabel(columns, combination.values));
+    const auto [same, is_new] = values_by_ids.emplace(ids, combination.values);
     if (is_new || ids.empty()) {
       AppendAll(std::move(group), &trials);
     } else {
-      trials.dropped.push_back({combination.values, "the same run as " + same->second});
+      trials.dropped.push_back({combination.values,
+                                "the same run as " + CombinationLabel(columns, same->second),
+                                same->second});
     }
   }
   RETURN_IF_ERROR(CheckHasRuns(trials));
