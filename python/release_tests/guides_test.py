@@ -4,6 +4,8 @@ import json
 import os
 import pathlib
 import re
+import subprocess
+import sys
 import tempfile
 import unittest
 import warnings
@@ -57,6 +59,16 @@ class GuidesTest(unittest.TestCase):
         )
         self.assertLess(max(allreduce[0], diloco[0]), 5)
         self.assertAlmostEqual(allreduce[1] / diloco[1], 16, delta=0.2)
+
+    def test_the_speedup_of_the_quickstart(self):
+        starling("examples", ".")
+        ((_, script),) = commands("quickstart.md", "python ")
+        flags = ["--steps=48", f"--port={site_jobs._free_ports(20)}"]
+        output = subprocess.check_output([sys.executable, script, *flags], text=True)
+        short, long, together = map(float, re.findall(r"loss (\S+)", output))
+        self.assertLess(long, short)
+        self.assertLess(together, 4)  # Guessing has ln 256 = 5.5.
+        self.assertRegex(output, r"speed-up in wall time: .*\d\.\d\d\n")
 
     def test_the_script_of_the_own_loop(self):
         script = fenced("data_parallel.md", "python")[0]

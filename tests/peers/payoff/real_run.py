@@ -180,7 +180,9 @@ class Experiment:
         arm = _ARMS[name]
 
         steps = self.steps if arm.uses_starling else self.steps_in_time(name, link_steps, lr)
+        before = time.process_time()
         outcome = self._train_pair(arm, steps, corpora, link_steps, lr)
+        emulation_seconds = time.process_time() - before
         ends = outcome.traces[0].step_ends
         passes_seconds = min(one.passes_seconds / len(one.step_ends) for one in outcome.traces)
         self._record(
@@ -190,6 +192,9 @@ class Experiment:
             steps=steps,
             step_seconds_alone=passes_seconds * self._results["step",]["over_passes"],
             trained_steps=[len(trace.step_ends) for trace in outcome.traces],
+            processor_seconds=[trace.processor_seconds for trace in outcome.traces],
+            passes_seconds=[trace.passes_seconds for trace in outcome.traces],
+            emulation_seconds=emulation_seconds,
             start_seconds=ends[min(ends)],
             average_seconds=outcome.traces[0].end - ends[max(ends)],
             messages=[line for line in outcome.log.splitlines() if "starling:" in line],
