@@ -132,7 +132,7 @@ class DocsTest(unittest.TestCase):
 
     def test_links_lead_somewhere(self):
         for page in PAGES + READMES:
-            prose = re.sub(r"^    .*$", "", read(page), flags=re.MULTILINE)
+            prose = re.sub(r"^```(?s:.*?)^```|^    .*$", "", read(page), flags=re.MULTILINE)
             for link in re.findall(r"\]\(([^):#]+)\)", prose):
                 with self.subTest(page, link=link):
                     self.assertTrue(os.path.exists(os.path.join(ROOT, os.path.dirname(page), link)))

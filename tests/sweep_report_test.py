@@ -9,7 +9,9 @@ from xml.etree import ElementTree
 
 from tests import starling
 
-BASE = starling.QUADRATIC.replace("train {", "train { validate_at_ends: true consensus_every_steps: 5")
+BASE = starling.QUADRATIC.replace(
+    "train {", "train { validate_at_ends: true consensus_every_steps: 5"
+)
 ARMS = """
 arm { name: "Gossip" }
 arm { name: "Local" set: "algorithm.name=local_sgd" }
