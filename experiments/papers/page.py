@@ -8,6 +8,8 @@ from experiments.output import figure
 from experiments.papers import verdict
 from experiments.papers.rows import PAPERS
 
+PASSING_COLOUR = "#59a14f"
+
 HEAD = """# Paper reproductions
 
     ./bazelw run //experiments:papers                 # tests all claims
@@ -163,7 +165,7 @@ def _figure(paper, result):
         for row, claim in enumerate(comparisons.values()):
             if claim and claim.low < right and claim.high > left:
                 axes.fill_between([max(claim.low, left), min(claim.high, right)], row - 0.4, row + 0.4,
-                                  color=figure.COLOURS[2], alpha=0.2, linewidth=0)
+                                  color=PASSING_COLOUR, alpha=0.2, linewidth=0)
         axes.set(xlim=(left, right), ylim=(len(comparisons) - 0.5, -0.5))
         axes.set_yticks(range(len(labels)), labels)
         return figure.svg(drawing)
