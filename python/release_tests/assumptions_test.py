@@ -133,7 +133,7 @@ class CollectivesTest(unittest.TestCase):
                 train(*loop[:2], range(20), after=log)
 
     @on(2)
-    def test_rare_ones_and_those_of_frameworks_or_inside_a_worker_are_not(self):
+    def test_those_of_frameworks_are_told_but_not_rare_ones_or_those_inside_a_worker(self):
         framework = {"__name__": "lightning.loop", "dist": dist}
         exec("def advance(_): dist.barrier()\ndef barrier(_): dist.barrier()", framework)
         alone = [dist.new_group([rank]) for rank in range(2)][dist.get_rank()]
@@ -142,7 +142,7 @@ class CollectivesTest(unittest.TestCase):
             ("gossip", lambda step: step % 2 or dist.barrier(), None),
             ("allreduce", lambda _: dist.barrier(), None),
             ("diloco", lambda _: dist.barrier(alone), None),
-            ("diloco", framework["advance"], None),
+            ("diloco", framework["advance"], "the collective in advance()"),
             ("diloco", framework["barrier"], COLLECTIVE),  # The script asks for it.
         ]:
             with told(words):

@@ -188,16 +188,16 @@ class AutoTest(unittest.TestCase):
         loop = auto()
         text = printed_by(loop, range(10))
         settings = ast.literal_eval(re.search(r'"methods/slow_link", set=(\{.*?\})', text)[1])
-        self.assertEqual(settings, {"mixing.every_steps": 21, "algorithm.config.delay": 1})
+        self.assertEqual(settings, {"mixing.every_steps": 29, "algorithm.config.delay": 1})
         with loop.api.averaged(exact=False):
             weights = copy.deepcopy(loop.model.state_dict())
         state = copy.deepcopy(loop.optimizer.state_dict())
-        train(*loop[:2], range(10, 27))
+        train(*loop[:2], range(10, 35))
         pretend(exchange_steps=20)
         for resumed in auto(), apis.started("DataParallel", "slow_link", set=settings):
             resumed.model.load_state_dict(weights)
             resumed.optimizer.load_state_dict(copy.deepcopy(state))
-            assert_same(train(*resumed[:2], range(10, 27)), loop.model, 0)
+            assert_same(train(*resumed[:2], range(10, 35)), loop.model, 0)
 
     @on(2)
     def test_it_says_when_all_reduce_would_do_or_nothing_pays(self):
@@ -218,7 +218,7 @@ class AutoTest(unittest.TestCase):
         for module in net(), fully_shard(net(), mesh=mesh):
             model = starling.DataParallel(module, method="auto", group=mesh)
             train(model, apis.adamw(model), range(18))
-            self.assertEqual(model.history["choice"][-1]["every_steps"], 8)
+            self.assertEqual(model.history["choice"][-1]["every_steps"], 5)
             with model.averaged(exact=False), torch.no_grad():
                 results.append(loss(model, 0, rank=0))
             model.average()
