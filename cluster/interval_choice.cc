@@ -14,10 +14,6 @@ namespace {
 constexpr double kLinkHeadroom = 1.15;  // for a link whose rate varies
 constexpr double kMostCompressionShare = 0.04;
 
-// A mean that is applied before its fragment's next turn costs one more sweep, and with the state
-// on the host two more copies. This is their time over that of the rest.
-constexpr double kLateCorrectionCost = 0.6;
-
 // A smaller difference in speed may be noise, and an idle step takes time too.
 constexpr double kLeastSlowdown = 1.1;
 constexpr double kLeastSlowdownMs = 5;

@@ -11,6 +11,10 @@ namespace starling {
 // The number of steps after which a slow worker's pattern of idle steps repeats.
 inline constexpr int kIdlePeriod = 50;
 
+// A mean that is applied before its fragment's next turn costs one more sweep, and with the state
+// on the host two more copies. This is their time over `compression_ms`, which leaves them out.
+inline constexpr double kLateCorrectionCost = 0.6;
+
 // The measured times of a run, and the limits of the choice.
 struct IntervalProblem {
   std::vector<double> step_ms;  // by worker: a local step, which must be positive

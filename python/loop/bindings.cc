@@ -262,6 +262,7 @@ STARLING_BINDINGS(module) {
   });
 
   module.attr("IDLE_PERIOD") = kIdlePeriod;
+  module.attr("LATE_CORRECTION_COST") = kLateCorrectionCost;
   module.def("choose_interval", [](const py::kwargs& given) {
     IntervalProblem problem;
     problem.step_ms = given["step_ms"].cast<std::vector<double>>();

@@ -70,7 +70,7 @@ class LinkTest(unittest.TestCase):
             is_slow = review % 10 < 5
             if is_slow == is_long:
                 hysteresis.reset()
-            elif hysteresis.confirms(is_slow, interval=8):
+            elif hysteresis.confirms(is_slow, interval=8, gain=1):
                 is_long = is_slow
                 changes += 1
         self.assertEqual((changes, is_long), (3, True))
@@ -91,6 +91,21 @@ class SiteTest(unittest.TestCase):
         shares = [choice["trained_steps"] for choice in first["history"]["choice"]]
         self.assertEqual(shares, [[], [50, 20], [20, 50], []])
         assert_same(first["weights"], second["weights"], 0)
+
+    def test_a_small_difference_in_speed_must_last_before_a_site_idles(self):
+        def train(site):
+            shorten_windows()
+            script = at_site(run, site)
+            pretend(exchange_steps=0.3)
+            for step in script.steps(400):
+                is_slow = site == 1 and (20 <= step < 90 or step >= 120)
+                pretend(exchange_steps=0.3, slowness=1.2 if is_slow else 1)
+            return script.result()["history"]["choice"]
+
+        with site_jobs.sites(2) as run:
+            choices, _ = at_two_sites(run, train)
+        (idling,) = [choice for choice in choices if choice["trained_steps"]]
+        self.assertGreater(idling["at_step"], 120)
 
     def test_a_loop_with_exact_averages_at_any_step_does_not_begin_to_idle(self):
         def train(site):

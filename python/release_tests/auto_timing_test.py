@@ -1,5 +1,6 @@
 """What method="auto" measures, on a fake clock and a link of known delay, and what it says."""
 
+import dataclasses
 import types
 import unittest
 from unittest import mock
@@ -8,7 +9,7 @@ import apis  # noqa: F401 (It finds `workers`.)
 import starling
 import torch
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
-from starling._loop.engine import _auto_report, _auto_timing
+from starling._loop.engine import _auto_report, _auto_timing, _auto_window
 from starling._loop.engine._auto_choice import Job
 from starling._loop.engine._session import Session
 from starling._loop.engine._stepper import Stepper
@@ -34,6 +35,9 @@ class FakeMachine:
             perf_counter=lambda: self.wall_ms / 1e3, thread_time=lambda: self.processor_ms / 1e3
         )
         mock.patch.object(_auto_timing, "time", clock).start()
+        mock.patch.object(_auto_window, "time", clock).start()
+        self._wrap(Stepper, "mark_bucket_ready", self._update)
+        self._wrap(Session, "measure_rows", self._encode)
         self._wrap(Stepper, "_end_in_engine", self._end_step)
         self._wrap(Session, "await_exchange", self._await_exchange)
         self._wrap(ProcessGroupCommunicator, "sum", self._sum)
@@ -47,13 +51,20 @@ class FakeMachine:
         self.wall_ms += ms
         self.processor_ms += ms
 
+    def _update(self, real, stepper):
+        real(stepper)
+        self.compute(UPDATE_MS / len(stepper.session.facts.bucket_ends))
+
+    def _encode(self, real, session):
+        real(session)
+        if session.engine.mixes():
+            self.compute(ENCODING_MS)
+
     def _end_step(self, real, stepper):
         session = stepper.session
         earlier_bytes = session.bytes_sent
         real(stepper)
-        self.compute(UPDATE_MS)
         if session.engine.mixes():
-            self.compute(ENCODING_MS)
             self._mb_in_flight[session] = (session.bytes_sent - earlier_bytes) / 1e6
 
     def _await_exchange(self, real, session):
@@ -67,17 +78,17 @@ class FakeMachine:
         return real(comm, values)
 
 
-def measured_jobs(optimizers):
-    """Trains until auto has chosen, and returns what each optimizer has measured."""
+def measured_jobs(optimizers, steps=8, **settings):
+    """Returns the times from which each optimizer has chosen, or has reviewed its choice."""
     machine = FakeMachine()
     net = nn.Sequential(nn.Linear(256, 64, bias=False), nn.Linear(64, 256, bias=False))
-    model = starling.DataParallel(net, method="auto")
+    model = starling.DataParallel(net, method="auto", set=settings)
     inners = [
         torch.optim.SGD(part.parameters(), 0.01) for part in (net if optimizers > 1 else [net])
     ]
     with mock.patch.object(Job, "choose", autospec=True, side_effect=Job.choose) as choose:
         with mock.patch.object(_auto_report, "describe", return_value=[]):
-            for _ in range(8):
+            for _ in range(steps):
                 machine.compute(PASSES_MS)
                 model(torch.randn(2, 256)).sum().backward()
                 for inner in inners:
@@ -105,6 +116,14 @@ class MeasurementTest(unittest.TestCase):
         self.assertEqual(len(jobs), 2)
         for job in jobs:
             self.check(job, PASSES_MS + 2 * UPDATE_MS, 2 * (ENCODING_MS + DECODING_MS), chunks=32)
+
+    @on(2)
+    def test_a_turn_in_every_step_counts_neither_the_update_nor_the_correction_twice(self):
+        timetable = {"mixing.every_steps": 4, "algorithm.config.delay": 1}
+        probed, reviewed = measured_jobs(optimizers=1, steps=40, **timetable)
+        for job, turn_ms in (probed, ENCODING_MS + DECODING_MS), (reviewed, ENCODING_MS):
+            hidden = dataclasses.replace(job, step_ms=[100, 100], latency_ms=0, ms_per_mb=0)
+            self.assertAlmostEqual(hidden.choose().goodput, 100 / (100 + turn_ms))
 
 
 def reference_job(**changes):

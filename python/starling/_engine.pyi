@@ -9,6 +9,7 @@ _Buffer = tuple[int, int, str]  # address, number of elements, and type
 
 VERSION: str
 IDLE_PERIOD: int
+LATE_CORRECTION_COST: float
 
 class PlanRequest(TypedDict, total=False):
     """The arguments of a LoopPlan, which needs all of them (python/loop/loop_plan.h)."""

@@ -10,6 +10,11 @@ _FEWEST_MIXINGS = 4  # in a run whose length is known
 _NOTABLE_GAIN = 1.05  # as a factor on the speed-up
 
 
+def compression_ms_of(work_ms: float, has_late_correction: bool) -> float:
+    """Takes the late correction out of an interval's work, because the prediction adds it."""
+    return work_ms / (1 + _engine.LATE_CORRECTION_COST) if has_late_correction else work_ms
+
+
 @dataclasses.dataclass(frozen=True)
 class Job:
     """A measured or planned job, in the terms of cluster/interval_choice.h."""

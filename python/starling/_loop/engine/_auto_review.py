@@ -74,7 +74,9 @@ def better_choice(job: Job, schedule: AutoSchedule) -> _engine.IntervalChoice | 
         or any(better < now for now, better in shares)
     )
     begins_idling = any(better < now == _engine.IDLE_PERIOD for now, better in shares)
-    return best if schedule.hysteresis.confirms(slows_down, best.interval, begins_idling) else None
+    gain = best.speedup / present.speedup - 1
+    is_confirmed = schedule.hysteresis.confirms(slows_down, best.interval, gain, begins_idling)
+    return best if is_confirmed else None
 
 
 def catch_up_steps(reports: dict[int, TimingReport], schedule: AutoSchedule) -> int:

@@ -82,6 +82,7 @@ def read_choices(entries: Any) -> list[Choice]:
 
 _REVIEWS_TO_SLOW_DOWN = 2
 _REVIEWS_TO_BEGIN_IDLING = 4  # A machine is often busy for a moment.
+_GAINS_TO_SLOW_DOWN = 1.0  # Their sum is the time of one window, which waiting has then cost.
 _OUTAGE_FACTOR = 4  # A review that wants so much longer an interval may have seen an outage.
 _BACKOFF = 4
 _MOST_REVIEWS = 192
@@ -91,8 +92,8 @@ _MOST_REVIEWS = 192
 class Hysteresis:
     """Counts the reviews in a row that favour a change, so that noise causes none.
 
-    To slow down is to mix or train less often. That is urgent, because workers are waiting. To
-    speed up needs more reviews, and more still each time that it had to be taken back.
+    To slow down is to mix or train less often. The more it gains, the fewer reviews it needs,
+    because workers are waiting. To speed up needs more reviews each time that it was taken back.
     """
 
     reviews: int = 0
@@ -100,6 +101,7 @@ class Hysteresis:
     has_sped_up: bool = False  # in the last change
     reviews_to_speed_up: int = 3
     interval: int = 0  # that the last of the reviews has favoured
+    gains: float = 0  # the sum of the relative gains in speed-up that the reviews have expected
 
     @classmethod
     def from_dict(cls, fields: dict[str, Any]) -> "Hysteresis":
@@ -109,19 +111,28 @@ class Hysteresis:
             bool(fields["has_sped_up"]),
             int(fields["reviews_to_speed_up"]),
             int(fields["interval"]),
+            float(fields.get("gains", 0)),
         )
 
     def reset(self) -> None:
         self.reviews = 0
+        self.gains = 0
 
-    def confirms(self, slows_down: bool, interval: int, begins_idling: bool = False) -> bool:
+    def confirms(
+        self, slows_down: bool, interval: int, gain: float, begins_idling: bool = False
+    ) -> bool:
         """Counts a review that favours a change, and returns whether to make it."""
         agrees = slows_down == self.slows_down and interval <= _OUTAGE_FACTOR * self.interval
-        self.reviews = self.reviews + 1 if agrees else 1
+        if not agrees:
+            self.reset()
+        self.reviews += 1
+        self.gains += gain
         self.interval = interval
         self.slows_down = slows_down
         needed = _REVIEWS_TO_SLOW_DOWN if slows_down else self.reviews_to_speed_up
         if self.reviews < (_REVIEWS_TO_BEGIN_IDLING if begins_idling else needed):
+            return False
+        if slows_down and self.gains < _GAINS_TO_SLOW_DOWN:
             return False
         if slows_down and self.has_sped_up:
             self.reviews_to_speed_up = min(_BACKOFF * self.reviews_to_speed_up, _MOST_REVIEWS)

@@ -10,6 +10,7 @@ from typing import NamedTuple
 import torch
 
 from starling._gpu import _device
+from starling._loop.engine._auto_choice import compression_ms_of
 from starling._loop.engine._auto_schedule import AutoSchedule
 from starling._loop.engine._auto_window import TimingWindow
 from starling._loop.engine._session import Session
@@ -74,6 +75,7 @@ class StepTimer:
         self._schedule = schedule
         self._session = session
         self._last_end: float | None = None  # without the time of probes
+        self._update_begin = 0.0
         self._passes_ms: list[float] = []
         self._updates_ms: list[float] = []
         self._probes: list[_Probe] = []
@@ -100,13 +102,16 @@ class StepTimer:
         if has_trained and self._last_end is not None:
             self._passes_ms.append(begin - _link.probing_ms - self._last_end)
         with self._probe(probed_turns) if probed_turns else contextlib.nullcontext():
+            self._update_begin = 1e3 * time.perf_counter()
             yield
         end = self._now_ms()
         if probed_turns:
             _link.probing_ms += end - begin - self._update_ms()
         self._last_end = end - _link.probing_ms
-        if has_trained and not self._session.engine.mixes():
-            self._updates_ms.append(end - begin)
+
+    def note_end_of_update(self) -> None:
+        """Tells the optimizer's update from the mixing, also where every step mixes."""
+        self._updates_ms.append(self._now_ms() - self._update_begin)
 
     def _steps(self) -> int:
         return self._session.comm.progress.engine_steps if self._probes else 0
@@ -160,8 +165,9 @@ class StepTimer:
     def _costs(self, share: float = 1) -> _Costs:
         best = self._best_probe()
         turns = share * best.turns
+        work_ms = turns * max(0, best.work_ms - self._update_ms())
         return _Costs(
-            compression_ms=turns * max(0, best.work_ms - self._update_ms()),
+            compression_ms=compression_ms_of(work_ms, has_late_correction=best.turns > 1),
             transfer_ms=turns * max(0, best.exchange_ms - best.latency_ms),
             exchange_mb=turns * best.exchange_mb,
         )

@@ -166,6 +166,8 @@ class AutoTuner:
 
     def mixing(self, has_trained: bool) -> contextlib.AbstractContextManager[None]:
         """Encloses what follows the update, inside `end_of_step`."""
+        if has_trained and self.schedule.measures_from is not None:
+            self._timer.note_end_of_update()
         return self._window.mixing(has_trained) if self._adapts else contextlib.nullcontext()
 
     def _known_total(self) -> float:

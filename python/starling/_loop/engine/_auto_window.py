@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from starling._gpu import _device
+from starling._loop.engine._auto_choice import compression_ms_of
 from starling._loop.engine._auto_schedule import AutoSchedule
 from starling._loop.engine._session import Session
 
@@ -153,9 +154,10 @@ class TimingWindow:
             guess_ms = schedule.latency_ms + transfer_ms / turns
             turn_ms = self._inferred_turn_ms(choice.delay * step_ms, guess_ms)
         latency_ms = min(schedule.latency_ms, turn_ms)
+        has_late_correction = choice.delay < choice.every_steps
         return WindowTimes(
             step_ms=step_ms,
-            compression_ms=turns * max(0, work_ms),
+            compression_ms=compression_ms_of(turns * max(0, work_ms), has_late_correction),
             latency_ms=latency_ms,
             exchange_ms=latency_ms + turns * (turn_ms - latency_ms),
             exchange_mb=(_totals.bytes_sent - self._earlier_totals.bytes_sent) / 1e6 / intervals,
