@@ -5,7 +5,6 @@ import json
 import math
 import unittest
 import warnings
-from unittest import mock
 
 import apis  # noqa: F401 (It finds `workers`.)
 import site_jobs
@@ -15,7 +14,6 @@ import torch.distributed as dist
 from auto_sites_test import at_two_sites
 from site_jobs import is_said, say, until
 from starling._loop.engine._preemption import PreemptionHandler
-from starling._loop.engine._rejections import RejectionHandler
 from torch import nn
 from workers import assert_same, flat, mean, on
 
@@ -143,23 +141,7 @@ class AverageTest(unittest.TestCase):
                 self.assertLess(first, 0.1)
 
 
-def failing_together(check_progress):
-    """A worker that fails drops its connections, which a slower one would report as a lost peer."""
-
-    def check(handler, limit):
-        try:
-            check_progress(handler, limit)
-        except starling.RunError:
-            dist.barrier()
-            raise
-
-    return check
-
-
 class DivergenceTest(unittest.TestCase):
-    @mock.patch.object(
-        RejectionHandler, "_check_progress", failing_together(RejectionHandler._check_progress)
-    )
     @on(2)
     def test_the_run_fails_before_a_second_checkpoint_and_warns_once(self):
         for save_every, expected in (20, [19, 39]), (1000, []):

@@ -1,6 +1,7 @@
 """What a worker does and says when outer steps leave out somebody's pseudo-gradient."""
 
 import collections
+import contextlib
 import sys
 
 from starling import _warnings
@@ -72,6 +73,9 @@ class RejectionHandler:
 
     def _check_progress(self, limit: int) -> None:
         if self._all_in_a_row >= limit and self._session.plan.asked.is_auto:
+            # A slower member would otherwise miss this one's last turn, and report a lost peer.
+            with contextlib.suppress(RunError):
+                self._session.quiesce()
             raise RunError(
                 f"every member was rejected in its last {self._all_in_a_row} outer steps, because "
                 "its steps were not finite or far too large, so the run has diverged. Check the "
