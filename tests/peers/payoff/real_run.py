@@ -1,7 +1,7 @@
 """Measures the speed-up in wall time of two sites over one, with no cost left out.
 
     PYTHON -m tests.peers.payoff.real_run --data=DATA [--corpora same different] [--links 21 336]
-        [--arms auto powersgd2 torchft_buckets] [--minutes 10]
+        [--arms auto powersgd2 torchft_buckets] [--minutes 10] [--pilots] [--figure FILE]
 
 It needs root, iproute2 and two quiet cores. Each site has one core, and trains a GPT of 3.2 M
 parameters on Shakespeare and English captions. With different corpora, a site has only one of the
@@ -9,30 +9,30 @@ two. The link has a round trip of 100 ms, and --links are the steps in which it 
 model. The clock runs from before the model is wrapped to the end of the final average.
 
 The speed-up is the time that one site needs for the same test loss, over the time taken. That site
-has all data. It tries --rates at the shortest of --lengths, and trains the other lengths with the
-best rate, each with its own schedule. Its steps are interpolated between those. Two sites use the
-same rate. A shared machine's speed drifts, so one site's time per step is taken from each run of
-two: it is the processor time of the faster site's forward and backward passes, times the factor by
+has all data. It tries --rates in runs of --tuning_steps, and trains all --lengths with the best
+rate, each with its own schedule. Its steps are interpolated between those. Two sites use the same
+rate. A shared machine's speed drifts, so one site's time per step is taken from each run of two:
+it is the processor time of the faster site's forward and backward passes, times the factor by
 which a whole plain step exceeds those. Runs that --results holds are not repeated, so name a new
 file after a change to Starling.
 
-With --pilots, a peer makes only the short run that finds how many steps fit into the time. Its
-speed-up is then bounded by taking each step of two sites for two steps of one.
+A short pilot run over the link finds how many steps of a peer fit into the time. A peer's loss does
+not depend on timing, so with --pilots it makes those steps over a fast link, which saves waiting.
 """
 
 import argparse
+import collections
 import functools
 import itertools
 import json
-import math
 import os
 import tempfile
 import time
 from pathlib import Path
 
-from numpy.polynomial import Polynomial
 from torch.nn.utils import vector_to_parameters
 
+from tests.peers.payoff import real_run_report
 from tests.peers.payoff.arms import ARMS, BUCKETED_TORCHFT, DEFAULT_AUTO
 from tests.peers.payoff.loss_over_time import Outcome, calibrate, whole_periods
 from tests.peers.payoff.models import LargerGpt
@@ -52,6 +52,9 @@ from tests.peers.payoff.training import Task, configure_torch, evaluate
 _ARMS = {**ARMS, "auto": DEFAULT_AUTO, "torchft_buckets": BUCKETED_TORCHFT}
 _ROUND_TRIP_SECONDS = 0.1
 _PILOT_STEPS = 200
+_LENGTHS = [100, 400, 1200, 2956, 5200, 9606, 14778]
+_FAST_LINK = 1e9  # bytes per second
+_CORPORA = {"same": "the same data", "different": "different corpora"}
 
 
 class TwoCorpora(Task):
@@ -81,9 +84,9 @@ def run_site(arm, plan, site, core):
     return trace
 
 
-def run_side_by_side(arm, plans, bytes_per_second):
+def run_side_by_side(arm, plans, bytes_per_second=_FAST_LINK, round_trip_seconds=0):
     """Runs one plan on each of the first cores, and returns the sites' traces and the first log."""
-    network = DistantNetwork(len(plans), bytes_per_second, _ROUND_TRIP_SECONDS)
+    network = DistantNetwork(len(plans), bytes_per_second, round_trip_seconds)
     cores = sorted(os.sched_getaffinity(0))
     with tempfile.TemporaryDirectory(prefix="real") as folder:
         sites = Sites(network, Path(folder), timeout_seconds=24 * 3600)
@@ -133,7 +136,7 @@ class Experiment:
     def _measure_step(self):
         """Keeps both cores busy, as two sites do."""
         plans = [self._plan(_PILOT_STEPS, self._args.rates[0], 1) for _ in range(2)]
-        traces = run_side_by_side(ARMS["alone"], plans, 1).traces
+        traces = run_side_by_side(ARMS["alone"], plans).traces
         seconds = sum(trace.processor_seconds for trace in traces)
         over_passes = seconds / sum(trace.passes_seconds for trace in traces)
         self._record(("step",), seconds=seconds / (2 * _PILOT_STEPS), over_passes=over_passes)
@@ -147,25 +150,29 @@ class Experiment:
         for first in range(0, len(missing), 2):
             pair = missing[first : first + 2]
             plans = [self._plan(steps, lr, 1) for _, steps, lr, _ in pair]
-            traces = run_side_by_side(ARMS["alone"], plans, 1).traces
+            traces = run_side_by_side(ARMS["alone"], plans).traces
             for run, plan, trace in zip(pair, plans, traces, strict=True):
                 self._record(run, steps=plan.steps, lr=plan.lr, loss=self._loss(trace))
         return [self._results[run] for run in runs]
 
     def alone(self):
         """Returns the steps, the rate and the loss of one site, for each length."""
-        shortest, *longer = sorted(self._args.lengths)
-        best = min(self._train_alone([shortest], self._args.rates), key=lambda row: row["loss"])
-        return [best, *self._train_alone(longer, [best["lr"]])]
+        args = self._args
+        trials = self._train_alone([args.tuning_steps], args.rates)
+        best = min(trials, key=lambda row: row["loss"])
+        return self._train_alone(sorted(args.lengths), [best["lr"]])
 
     def _train_pair(self, arm, steps, corpora, link_steps, lr):
+        """With `link_steps` None, the link is fast."""
         plan = self._plan(steps, lr, 2, has_all_sources=corpora == "same")
+        if link_steps is None:
+            return run_side_by_side(arm, [plan, plan])
         rate = self._model_bytes / (link_steps * self.step_seconds)
-        return run_side_by_side(arm, [plan, plan], rate)
+        return run_side_by_side(arm, [plan, plan], rate, _ROUND_TRIP_SECONDS)
 
-    def steps_in_time(self, name, link_steps, lr):
+    def _steps_in_time(self, name, link_steps, lr):
         """Returns how many steps of a peer fit into --minutes."""
-        run = "pilot", name, link_steps, self.steps
+        run = "pilot", name, link_steps, self._args.minutes
         if run not in self._results:
             arm = _ARMS[name]
             pilot = self._train_pair(arm, whole_periods(arm, 20), "same", link_steps, lr)
@@ -173,15 +180,20 @@ class Experiment:
         return self._results[run]["steps"]
 
     def two_sites(self, name, corpora, link_steps, lr):
-        args = self._args
-        run = name, corpora, link_steps, self.steps, lr, args.seed
+        if _ARMS[name].uses_starling:
+            return self._timed_run(name, corpora, link_steps, self.steps, lr)
+        steps = self._steps_in_time(name, link_steps, lr)
+        if not self._args.pilots:
+            return self._timed_run(name, corpora, link_steps, steps, lr)
+        times = {"seconds": 60 * self._args.minutes, "step_seconds_alone": self.step_seconds}
+        return {**self._timed_run(name, corpora, None, steps, lr), **times}
+
+    def _timed_run(self, name, corpora, link_steps, steps, lr):
+        run = name, corpora, link_steps, steps, lr, self._args.seed
         if run in self._results:
             return self._results[run]
-        arm = _ARMS[name]
-
-        steps = self.steps if arm.uses_starling else self.steps_in_time(name, link_steps, lr)
         before = time.process_time()
-        outcome = self._train_pair(arm, steps, corpora, link_steps, lr)
+        outcome = self._train_pair(_ARMS[name], steps, corpora, link_steps, lr)
         emulation_seconds = time.process_time() - before
         ends = outcome.traces[0].step_ends
         passes_seconds = min(one.passes_seconds / len(one.step_ends) for one in outcome.traces)
@@ -202,19 +214,6 @@ class Experiment:
         return self._results[run]
 
 
-def describe_speedup(alone, result):
-    """Interpolates the logarithm of one site's steps by a polynomial in the loss."""
-    steps_in_same_time = result["seconds"] / result["step_seconds_alone"]
-    if alone[-1]["loss"] <= result["loss"] <= alone[0]["loss"]:
-        losses = [row["loss"] for row in alone]
-        log_steps = [math.log(row["steps"]) for row in alone]
-        curve = Polynomial.fit(losses, log_steps, min(len(alone) - 1, 2))
-        return f"{math.exp(curve(result['loss'])) / steps_in_same_time:.2f}"
-    if result["loss"] < alone[-1]["loss"]:
-        return f"above {alone[-1]['steps'] / steps_in_same_time:.2f}"
-    return f"below {alone[0]['steps'] / steps_in_same_time:.2f}"
-
-
 def parse_arguments():
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
@@ -223,15 +222,17 @@ def parse_arguments():
     add = parser.add_argument
     pairs = [name for name, arm in _ARMS.items() if arm.slowness == (1, 1)]
     add("--arms", nargs="*", choices=pairs, default=["auto"])
-    add("--corpora", nargs="+", choices=["same", "different"], default=["same", "different"])
+    add("--corpora", nargs="+", choices=_CORPORA, default=list(_CORPORA))
     add("--links", nargs="+", type=int, default=[21, 336])
     add("--minutes", type=float, default=10)
-    add("--lengths", nargs="+", type=int, default=[2956, 9606, 14778], help="one site's steps")
+    add("--lengths", nargs="+", type=int, default=_LENGTHS, help="one site's steps")
+    add("--tuning_steps", type=int, default=2956)
     add("--rates", nargs="+", type=float, default=[2.5e-4, 5e-4, 1e-3], help="of one site")
     add("--steps", type=int, help="of auto, in place of those that one site makes in --minutes")
     add("--pilots", action="store_true")
     add("--seed", type=int, default=1)
     add("--results", type=Path, default="real_run.jsonl")
+    add("--figure", type=Path, help="the SVG file to draw, which needs matplotlib")
     return parser.parse_args()
 
 
@@ -245,14 +246,11 @@ def main():
     alone = experiment.alone()
     for row in alone:
         print(f"alone, {row['steps']} steps at {row['lr']:g}: loss {row['loss']:.4f}", flush=True)
+    speedups = collections.defaultdict(dict)
     for name, corpora, link in itertools.product(args.arms, args.corpora, args.links):
-        if args.pilots and not _ARMS[name].uses_starling:
-            steps = experiment.steps_in_time(name, link, alone[0]["lr"])
-            bound = 2 * steps * experiment.step_seconds / (60 * args.minutes)
-            print(f"{name}, a link of {link} steps: {steps} steps, speed-up at most {bound:.2f}")
-            continue
         result = experiment.two_sites(name, corpora, link, alone[0]["lr"])
-        speedup = describe_speedup(alone, result)
+        speedup = real_run_report.speedup_of(result, alone)
+        speedups[_ARMS[name].label][f"{_CORPORA[corpora]},\nlink of {link} steps"] = speedup
         print(
             f"{name}, {corpora} corpora, a link of {link} steps: {result['steps']} steps in "
             f"{result['seconds']:.0f} s, loss {result['loss']:.4f}, speed-up {speedup}",
@@ -260,6 +258,8 @@ def main():
             sep="\n  ",
             flush=True,
         )
+    if args.figure:
+        args.figure.write_text(real_run_report.draw(speedups))
 
 
 if __name__ == "__main__":
