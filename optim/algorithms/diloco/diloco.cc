@@ -59,7 +59,7 @@ std::string WarnOfDiscardedSteps(const DilocoConfig& config) {
   return absl::StrCat("delay is ", config.delay(),
                       " and blend is 0, so each outer step discards the local steps that were made "
                       "during its exchange; set algorithm.config.blend to 0.5, or use "
-                      "methods/low_bandwidth, which keeps them");
+                      "methods/slow_link, which keeps them");
 }
 
 class Diloco final : public AlgorithmBase,

@@ -307,7 +307,7 @@ TEST(Diloco, WarnsOfUnstableEagerUpdates) {
   for (const int workers : {1, 2}) {
     EXPECT_EQ(WarningOf("eager: true", workers),
               "eager updates with outer_lr 0.7 and outer_momentum 0.9 can end far worse than one "
-              "worker alone; set outer_lr 1 and outer_momentum 0, or use methods/low_bandwidth");
+              "worker alone; set outer_lr 1 and outer_momentum 0, or use methods/slow_link");
     EXPECT_EQ(WarningOf("eager: true outer_lr: 1 outer_momentum: 0", workers), "");
   }
   EXPECT_EQ(WarningOf("eager: true", 4),

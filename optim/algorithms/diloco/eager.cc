@@ -41,7 +41,7 @@ std::string WarnOfDefaultOuterStep(const DilocoConfig& config) {
   if (config.outer_lr() < 0.7 || config.outer_momentum() < 0.9) return "";
   return absl::StrFormat(
       "eager updates with outer_lr %g and outer_momentum %g can end far worse than one worker "
-      "alone; set outer_lr 1 and outer_momentum 0, or use methods/low_bandwidth",
+      "alone; set outer_lr 1 and outer_momentum 0, or use methods/slow_link",
       config.outer_lr(), config.outer_momentum());
 }
 
