@@ -48,12 +48,10 @@ def _alone(training: TimedTraining) -> None:
     training.loop(training.net, training.new_optimizer(), range(training.plan.steps))
 
 
-def _with_auto(training: TimedTraining, recipe: str = "methods/low_bandwidth") -> None:
-    """The default is the recipe of the manual's figure."""
+def _with_auto(training: TimedTraining) -> None:
     dist.init_process_group("gloo", store=dist.HashStore(), rank=0, world_size=1)
-    settings = {"min_workers": 2, "recipe": recipe}
     model = starling.DataParallel(
-        training.net, method="auto", site=site_folder(training.site), set=settings
+        training.net, method="auto", site=site_folder(training.site), set={"min_workers": 2}
     )
     training.kept_open.append(model)
     training.loop(model, training.new_optimizer(), model.steps(training.plan.steps))
@@ -145,7 +143,6 @@ def _torchft(label: str, is_streaming: bool, step_cost: float) -> Arm:
     return Arm(label, "torchft", train, step_cost=step_cost, period=_TORCHFT_INTERVAL)
 
 
-DEFAULT_AUTO = Arm("auto", "auto", partial(_with_auto, recipe="methods/slow_link"))
 # By default torchft all-reduces each tensor by itself, which is slow over a long round trip.
 BUCKETED_TORCHFT = Arm(
     "torchft, Streaming DiLoCo in buckets",
@@ -155,7 +152,7 @@ BUCKETED_TORCHFT = Arm(
 )
 ARMS = {
     "alone": Arm("one site alone", "alone", _alone, slowness=(1,)),
-    "auto": Arm("auto, equal sites", "auto", _with_auto, step_cost=1.1),
+    "auto": Arm("auto", "auto", _with_auto, step_cost=1.1),
     "auto_slow": Arm(
         "auto, 2.5 times slower partner", "auto_slow", _with_auto, slowness=(1, 2.5), step_cost=1.1
     ),

@@ -33,7 +33,7 @@ from pathlib import Path
 from torch.nn.utils import vector_to_parameters
 
 from tests.peers.payoff import real_run_report
-from tests.peers.payoff.arms import ARMS, BUCKETED_TORCHFT, DEFAULT_AUTO
+from tests.peers.payoff.arms import ARMS, BUCKETED_TORCHFT
 from tests.peers.payoff.loss_over_time import Outcome, calibrate, whole_periods
 from tests.peers.payoff.models import LargerGpt
 from tests.peers.payoff.network import DistantNetwork
@@ -49,7 +49,7 @@ from tests.peers.payoff.tasks import (
 from tests.peers.payoff.timed_training import Plan, TimedTraining
 from tests.peers.payoff.training import Task, configure_torch, evaluate
 
-_ARMS = {**ARMS, "auto": DEFAULT_AUTO, "torchft_buckets": BUCKETED_TORCHFT}
+_ARMS = {**ARMS, "torchft_buckets": BUCKETED_TORCHFT}
 _ROUND_TRIP_SECONDS = 0.1
 _PILOT_STEPS = 200
 _LENGTHS = [100, 400, 1200, 2956, 5200, 9606, 14778]
