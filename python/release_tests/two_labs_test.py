@@ -60,6 +60,7 @@ class TwoLabsTest(unittest.TestCase):
             for disk in disks:
                 run.results(disk.name)
             first, second = (two_labs_inputs.loss_of(disk / "model") for disk in disks)
+            self.assertTrue(all((disk / "model/tokenizer.json").exists() for disk in disks))
         self.assertEqual(first, second)
         self.assertLess(first, untrained)
 
