@@ -53,12 +53,12 @@ class GuidesTest(unittest.TestCase):
 
     def test_the_scripts_of_the_quickstart(self):
         starling("examples", ".")
-        allreduce, diloco = (
+        allreduce, auto = (
             numbers(forked_job.run(int(processes[-1]), *script, "--steps=32"))[-2:]
             for _, processes, *script in commands("quickstart.md", "torchrun ")
         )
-        self.assertLess(max(allreduce[0], diloco[0]), 5)
-        self.assertAlmostEqual(allreduce[1] / diloco[1], 16, delta=0.2)
+        self.assertLess(max(allreduce[0], auto[0]), 5)
+        self.assertLess(auto[1], allreduce[1] / 16)
 
     def test_the_speedup_of_the_quickstart(self):
         starling("examples", ".")
