@@ -1,5 +1,5 @@
 #!/bin/bash
-# Trains a config on a Slurm cluster:  sbatch docs/starling.sbatch mine.textproto
+# Trains a config on a Slurm cluster:  sbatch starling.sbatch mine.textproto
 #SBATCH --job-name=starling
 #SBATCH --nodes=4
 #SBATCH --ntasks-per-node=2
