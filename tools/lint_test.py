@@ -96,6 +96,11 @@ class LintTest(unittest.TestCase):
         )
         self.assertEqual(self.lint(), (0, "lint: 1 C++, 1 Python, 1 shell files: clean\n"))
 
+    def test_a_language_can_be_chosen_or_left_out(self):
+        self.write({"core/new.cc": "", "new.py": "", "new.sh": ""})
+        self.assertEqual(self.lint("--list", "--only=C++"), (0, "core/new.cc\n"))
+        self.assertEqual(self.lint("--list", "--without=C++"), (0, "new.py\nnew.sh\n"))
+
     def test_clang_tidy_reads_tests(self):
         self.expect_fault({"core/new_test.cc": USE_AFTER_MOVE}, "new_test.cc:5.*use-after-move")
 
