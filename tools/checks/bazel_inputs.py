@@ -27,8 +27,8 @@ def variables(bazel_arguments: list[str], test_packages: Path) -> dict[str, str]
 
 
 def _package_lists(test_packages: Path) -> list[Path]:
-    if test_packages.stem.endswith("-quick"):
-        # Installing the other tests' packages must not repeat the quick tests.
+    if test_packages.stem.endswith(("-quick", "-gate")):
+        # Installing the other tests' packages must not repeat these tests.
         return [digests.ROOT / "third_party/debian-packages.txt", test_packages]
     lists = digests.ROOT.glob("third_party/debian-packages*.txt")
     return [file for file in lists if not file.stem.endswith("-lint")]

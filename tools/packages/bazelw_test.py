@@ -126,6 +126,12 @@ class InstallTest(Machine):
         self.assertEqual(self.bazelw("test").stderr, "Executed 1 test\n")
         self.assertFalse(log.exists())
 
+    def test_the_caller_may_name_another_list_of_packages(self):
+        own = self.root / "third_party/debian-packages-gate.txt"
+        write(own, "pkg-a\n")
+        self.bazelw("test", "//...", STARLING_TEST_PACKAGES=str(own))
+        self.assertEqual(self.installed(), ["pkg-a"])
+
     def test_the_quick_tests_alone_get_only_their_own_packages(self):
         first = (self.root / "third_party/debian-packages-test.txt").read_text().splitlines()[1]
         write(self.root / "third_party/debian-packages-quick.txt", first + "\n")
