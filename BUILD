@@ -3,7 +3,7 @@ exports_files(["CITATION.cff", "LICENSE", "README.md", "bazelw", "pyproject.toml
 
 filegroup(
     name = "ci_scripts",
-    srcs = [".ci/parts.sh", ".ci/records.sh"],
+    srcs = glob([".ci/*"], exclude = [".ci/passed.txt"]),
     visibility = ["//tools/checks:__pkg__"],
 )
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Adds a plug-in of every kind to a copy of this tree, as //tools:new_plugin writes them, and builds
-# and tests what was written. Needs a Bazel of its own, so .ci/run calls it; it is no Bazel test.
+# and tests what was written. Needs a Bazel of its own, so .ci/release calls it; it is no Bazel test.
 set -euo pipefail
 
 scratch=$(mktemp -d)
@@ -20,5 +20,5 @@ for kind in $kinds; do  # The algorithm comes last, and its golden run is made w
   targets+=("$(sed -n 's|^  ./bazelw test ||p' "$scratch/said")")
 done
 python3 tests/layering/layering_test.py
-# With their output, so that .ci/run sees the cases that they skip.
+# With their output, so that .ci/release sees the cases that they skip.
 ./bazelw test --noshow_progress --test_output=all "${targets[@]}"

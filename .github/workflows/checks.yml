@@ -1,4 +1,4 @@
-# Runs the quick check on a pull request, and all checks on what lands or is released.
+# Runs the quick check on a pull request, and the gate on what lands or is released.
 # This workflow has not run yet. Only actionlint has checked it.
 name: Checks
 

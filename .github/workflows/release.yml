@@ -33,7 +33,7 @@ jobs:
           persist-credentials: false
           fetch-depth: 0
       - run: .github/scripts/free-disk
-      - run: .github/scripts/in-debian .ci/release wheel
+      - run: .github/scripts/in-debian .ci/release base-wheel
         env:
           STARLING_RELEASE_FOLDER: /out
           STARLING_REPOSITORY_URL: ${{ github.server_url }}/${{ github.repository }}

@@ -13,26 +13,39 @@ test_suite(
         ":checkpoints",
         ":framework_sites",
         ":frameworks",
+        ":gate_auto",
+        ":gate_loop",
         ":gpu_methods",
         ":gpus",
         ":guides",
         ":loop",
         ":sites",
+        ":stored",
     ],
 )
+
+# What .ci/run runs, in two targets so that it uses two cores.
+GATE_AUTO = [
+    "auto_sites_test.py",
+    "auto_timing_test.py",
+    "slow_link_test.py",
+]
+
+GATE_LOOP = [
+    "data_parallel_test.py",
+    "first_step_test.py",
+    "own_loop_test.py",
+]
 
 CHECKPOINTS = [
     "checkpoints_by_name_test.py",
     "checkpoints_test.py",
-    "first_step_test.py",
-    "stored_states_test.py",
 ]
 
 FRAMEWORKS = [
     "frameworks_test.py",
     "hf_trainer_test.py",
     "stages_test.py",
-    "stored_frameworks_test.py",
     "torch_internals_test.py",
 ]
 
@@ -72,7 +85,6 @@ GUIDES = [
 
 SITES = [
     "auto_changes_test.py",
-    "auto_sites_test.py",
     "lanes_test.py",
     "rejections_test.py",
     "several_optimizers_test.py",
@@ -83,17 +95,30 @@ SITES = [
     "sites_test.py",
 ]
 
+STORED = glob(["stored_*_test.py"])
+
+release_test(
+    name = "gate_auto",
+    srcs = GATE_AUTO,
+)
+
+release_test(
+    name = "gate_loop",
+    srcs = GATE_LOOP,
+    data = [
+        "//python/loop:failure_test.py",
+        "//python/loop:optimizer_test.py",
+    ],
+)
+
 # It takes every file that no other test has.
 release_test(
     name = "loop",
     srcs = glob(
         ["*_test.py"],
-        exclude = CHECKPOINTS + FRAMEWORKS + FRAMEWORK_SITES + GPU_METHODS + GPUS + GUIDES + SITES,
+        exclude = CHECKPOINTS + FRAMEWORKS + FRAMEWORK_SITES + GATE_AUTO + GATE_LOOP + GPU_METHODS +
+                  GPUS + GUIDES + SITES + STORED,
     ),
-    data = [
-        "//python/loop:failure_test.py",
-        "//python/loop:optimizer_test.py",
-    ],
 )
 
 release_test(
@@ -103,8 +128,18 @@ release_test(
 )
 
 release_test(
+    name = "stored",
+    srcs = STORED,
+    data = [
+        "//python:adapters",
+        "//tests/releases/stored:scripts",
+    ],
+)
+
+release_test(
     name = "sites",
     srcs = SITES,
+    data = ["auto_sites_test.py"],
 )
 
 release_test(

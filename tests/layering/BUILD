@@ -34,5 +34,5 @@ py_test(
     srcs = ["layering_test.py"],
     env_inherit = ["STARLING_SOURCE_DIGEST"],
     tags = ["no-sandbox"],
-    deps = [":engine", ":public", ":python_package", ":rules", ":type_names", "//tools/checks"],
+    deps = [":engine", ":public", ":python_package", ":rules", ":type_names"],
 )

@@ -4,10 +4,8 @@ import os
 import shutil
 import subprocess
 import unittest
-from pathlib import Path
 
 from tests.layering import engine, public, python_package, rules, type_names
-from tools.checks import changed
 
 # The source tree itself, not the copy of declared files that Bazel makes: what is undeclared is
 # checked too.
@@ -58,11 +56,6 @@ class LayeringTest(unittest.TestCase):
 
     def test_python_loops_hide_no_condition(self):
         self.check(python_package.conditions_hidden_in_loops(self.tree))
-
-    def test_each_python_subpackage_has_tests_for_a_change(self):
-        table = changed.read_table(Path(ROOT, changed.TABLE))
-        self.check([f"{changed.TABLE}: add a line for {folder}/*"
-                    for folder in changed.subpackages_without_rule(self.tree.files, table)])
 
     def test_torch_only_in_models(self):
         self.check(rules.torch_only_in_models(self.tree))

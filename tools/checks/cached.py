@@ -1,11 +1,9 @@
 """Runs a check, or prints its stored output if it has passed on the same inputs.
 
-    python3 -m tools.checks.cached [--names] [--committed] [--digest] [PATHSPEC...] -- COMMAND...
+    python3 -m tools.checks.cached [--names] [PATHSPEC...] -- COMMAND...
 
 The inputs are the command, Debian's packages, and the files that Git's pathspecs match, by default
-all. With --names, the names of all other files are inputs too. --committed is for a check that also
-clones the repository, so that a commit of the same files runs it again. --digest only prints a
-digest of the inputs.
+all. With --names, the names of all other files are inputs too.
 """
 
 import subprocess
@@ -22,9 +20,6 @@ def _digest(inputs: list[str], command: list[str]) -> str:
     root = Path.cwd()
     pathspecs = [word for word in inputs if not word.startswith("--")]
     names = digests.source_files(root) if "--names" in inputs else []
-    if "--committed" in inputs:
-        changes = ["git", "diff", "--binary", "HEAD", "--", *pathspecs]
-        names.append(subprocess.check_output(changes, text=True, errors="replace"))
     packages = digests.of_packages(root.glob("third_party/debian-packages*.txt"))
     return digests.of_texts([*command, digests.of_sources(root, pathspecs), packages, *names])
 
@@ -49,9 +44,6 @@ def main(arguments: list[str]) -> int:
     inputs = arguments[:separator]
     command = arguments[separator + 1 :]
     digest = _digest(inputs, command)
-    if "--digest" in inputs:
-        print(digest)
-        return 0
     output = result_cache.load(digest)
     if output is not None:
         print(output + REUSED)

@@ -1,48 +1,20 @@
-"""Prints the tests that .ci/changed-tests.txt assigns to the changed files, as Bazel's patterns.
+"""Prints the tests that `.ci/run --changed` runs besides the quick ones and those of the tree.
 
     python3 -m tools.checks.changed [BASE]
 
 A file has changed if the work tree differs from the commit at which it has branched off BASE.
 """
 
-import fnmatch
 import os
 import subprocess
 import sys
-from collections.abc import Iterable
 from pathlib import Path
-from typing import NamedTuple
 
-TABLE = Path(".ci/changed-tests.txt")
+from tools.checks import table, targets
+
 _DEFAULT_BASES = ["origin/HEAD", "origin/main", "@{upstream}"]
-
-
-class Rule(NamedTuple):
-    """A line of the table: shell patterns for files, and the tests of these files."""
-
-    files: list[str]
-    tests: list[str]
-
-
-def read_table(path: Path) -> list[Rule]:
-    rules = []
-    for number, line in enumerate(path.read_text(encoding="utf-8-sig").splitlines(), 1):
-        text = line.partition("#")[0]
-        if not text.strip():
-            continue
-        columns = [column.split() for column in text.split("|")]
-        if len(columns) != 2 or not all(columns):
-            sys.exit(f"{path}:{number}: expected FILES | TESTS")
-        rules.append(Rule(*columns))
-    return rules
-
-
-def subpackages_without_rule(files: Iterable[str], rules: list[Rule]) -> list[str]:
-    """Returns the subpackages of `starling` that no rule names. They have no Bazel package."""
-    patterns = {pattern for rule in rules for pattern in rule.files}
-    inits = fnmatch.filter(files, "python/starling/*/__init__.py")
-    folders = [str(Path(init).parent) for init in inits]
-    return sorted(folder for folder in folders if f"{folder}/*" not in patterns)
+# `.ci/run --changed` runs these steps of the gate in any case.
+_ALWAYS_RUN = ["quick-tests", "tree"]
 
 
 def _git(*arguments: str) -> str:
@@ -56,10 +28,10 @@ def _merge_base(revision: str) -> str | None:
         return None
 
 
-def files_changed_since(commit: str) -> list[str]:
+def files_changed_since(commit: str, *pathspecs: str) -> list[str]:
     """Returns new and deleted files too, and a moved file under both of its names."""
-    names = _git("diff", "--name-only", "--no-renames", "-z", commit, "--")
-    names += _git("ls-files", "--others", "--exclude-standard", "-z")
+    names = _git("diff", "--name-only", "--no-renames", "-z", commit, "--", *pathspecs)
+    names += _git("ls-files", "--others", "--exclude-standard", "-z", "--", *pathspecs)
     return sorted(set(filter(None, names.split("\0"))))
 
 
@@ -76,23 +48,30 @@ def base_commit(revision: str) -> str:
     return _merge_base("HEAD~") or commit
 
 
-def tests_of(file: str, rules: list[Rule]) -> list[str]:
-    """Returns the tests of the first rule that matches, or else those of the file's package."""
-    for rule in rules:
-        if any(fnmatch.fnmatchcase(file, pattern) for pattern in rule.files):
-            return rule.tests
-    for folder in Path(file).parents[:-1]:
-        if (folder / "BUILD").is_file():
-            return [f"//{folder}:all"]
-    return []
+def tests_since(commit: str, rows: table.Table, tests: targets.Tests) -> set[str]:
+    """Returns the tests in each changed file's folder, or else those of the file's parts."""
+    steps = [step for row in rows.rows for step in row.usual_steps()]
+    by_step = {step.name: tests.chosen_by(step.tests) for step in steps}
+    in_table = set().union(*by_step.values())
+    chosen: set[str] = set()
+    without_tests = set()
+    for file in files_changed_since(commit):
+        in_folder = {label for label in in_table if label.startswith(f"//{Path(file).parent}:")}
+        chosen |= in_folder
+        if not in_folder:
+            without_tests.add(file)
+    for part in rows.parts:
+        if without_tests.intersection(files_changed_since(commit, *part.folders)):
+            chosen.update(*(by_step[step.name] for step in part.usual_steps()))
+    return chosen.difference(*(by_step.get(name, ()) for name in _ALWAYS_RUN))
 
 
 def main(revision: str = "") -> None:
-    rules = read_table(TABLE)
+    rows = table.read()
     commit = base_commit(revision)
-    files = files_changed_since(commit)
-    print(f"Files that have changed since {commit[:8]}: {len(files)}", file=sys.stderr)
-    for test in sorted({test for file in files for test in tests_of(file, rules)}):
+    count = len(files_changed_since(commit))
+    print(f"Files that have changed since {commit[:8]}: {count}", file=sys.stderr)
+    for test in sorted(tests_since(commit, rows, targets.from_bazel(rows.patterns()))):
         print(test)
 
 

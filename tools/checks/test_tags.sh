@@ -1,6 +1,5 @@
 #!/bin/bash
-# Fails if .ci/run would leave a test out, or could never reuse its result. A test cannot call Bazel,
-# so .ci/run calls this.
+# Fails if CI could never reuse a test's result. A test cannot call Bazel, so .ci/run calls this.
 set -u
 cd -- "$(dirname -- "$0")/../.." || exit 1
 
@@ -18,8 +17,6 @@ none() {
 
 tagged() { printf 'attr(tags, "[\\[ ](%s)[,\\]]", tests(//...))' "$1"; }
 
-none 'a test that is tagged manual must be tagged proof or gpu, or be in //python/release_tests' \
-  "$(tagged manual) - $(tagged 'proof|gpu') - tests(//python/release_tests)"
 none 'only proofs may have a tag that bypasses the cache; no-sandbox does not' \
   "$(tagged 'external|local|no-cache|no-remote|no-remote-cache') + attr(local, 1, tests(//...))
     - $(tagged proof)"
@@ -28,5 +25,5 @@ none 'only the build stamp may read the workspace status' \
   'attr(stamp, 1, kind(genrule, //...)) + attr(linkstamp, ":", //...)
     - //experiments/record/origin:build_stamp - //experiments/record/origin:build_stamp_cc'
 
-[ "$status" -ne 0 ] || echo 'Every test runs in CI, and its result can be reused.'
+[ "$status" -ne 0 ] || echo "Every test's result can be reused."
 exit "$status"
