@@ -13,7 +13,7 @@ import workers
 
 sys.path.insert(0, str(pathlib.Path(__file__).absolute().parents[2] / "tests/releases/stored"))
 
-from script_archives import assert_near, each
+from script_archives import assert_as_stored, assert_near, each
 
 
 class StoredFrameworksTest(unittest.TestCase):
@@ -27,6 +27,23 @@ class StoredFrameworksTest(unittest.TestCase):
         for folder, script in each("fsdp2"):
             if framework in script.FRAMEWORKS:
                 workers.run(script.PROCESSES, functools.partial(resume, folder, script))
+
+    def check_auto_resumes(self, part):
+        def resume(folder, script, framework):
+            wanted = torch.load(folder / f"end.{framework}.{dist.get_rank()}.pt")
+            assert_as_stored(script.train(framework, folder, resumes=True), wanted, folder)
+
+        for folder, script in each(part):
+            for framework in script.FRAMEWORKS:
+                with self.subTest(folder.name, framework=framework):
+                    job = functools.partial(resume, folder, script, framework)
+                    workers.run(script.PROCESSES, job)
+
+    def test_auto_resumes_on_two_nodes(self):
+        self.check_auto_resumes("auto_frameworks")
+
+    def test_auto_resumes_on_two_nodes_with_fsdp2(self):
+        self.check_auto_resumes("auto_fsdp2")
 
     def test_the_trainer_resumes(self):
         self.check_resumes("trainer")

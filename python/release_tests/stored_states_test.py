@@ -6,8 +6,6 @@ Each archive has the script that the release ran, and that script runs here uned
 import functools
 import json
 import pathlib
-import re
-import shutil
 import sys
 import unittest
 
@@ -20,7 +18,7 @@ STORED = pathlib.Path(__file__).absolute().parents[2] / "tests/releases/stored"
 sys.path.insert(0, str(STORED))
 
 from loops_test import HAS_FSDP2, LoopsTest  # noqa: E402, F401
-from script_archives import assert_near, each  # noqa: E402
+from script_archives import assert_near, each, put_back  # noqa: E402
 
 
 class ScriptsTest(unittest.TestCase):
@@ -38,7 +36,7 @@ class ScriptsTest(unittest.TestCase):
         for folder, script in each("loop_sites"):
             for case in script.METHODS:
                 with self.subTest(folder.name, store=case), site_jobs.sites(2, "embedded") as sites:
-                    self.put_back(folder / case, sites)
+                    put_back(folder / case, sites)
                     for site in 0, 1:
                         state = folder / case / f"state.{site}.pt"
                         resume = functools.partial(script.resume, case, f"site{site}", state)
@@ -51,7 +49,7 @@ class ScriptsTest(unittest.TestCase):
         for folder, script in each("lanes"):
             for method in script.METHODS:
                 with self.subTest(folder.name, method=method), site_jobs.sites(2) as sites:
-                    self.put_back(folder / method, sites)
+                    put_back(folder / method, sites)
                     for site, processes in enumerate(script.PROCESSES):
                         state = folder / method / f"state.{site}.pt"
                         resume = functools.partial(script.train, method, f"site{site}", state)
@@ -63,7 +61,7 @@ class ScriptsTest(unittest.TestCase):
     def test_sites_under_auto_resume_with_their_choice_and_idle_steps(self):
         for folder, script in each("auto_sites"):
             with site_jobs.sites(2) as sites:
-                self.put_back(folder / "disks", sites)
+                put_back(folder / "disks", sites)
                 for site in 0, 1:
                     state = folder / f"state.{site}.pt"
                     resume = functools.partial(script.resume, f"site{site}", state)
@@ -83,16 +81,6 @@ class ScriptsTest(unittest.TestCase):
 
         for folder, script in each("auto_sites"):
             workers.run(2, functools.partial(replay, folder, script))
-
-    @staticmethod
-    def put_back(stored, sites):
-        """Only the ports and the place of the store become those of this test."""
-        shutil.copytree(stored, ".", dirs_exist_ok=True)
-        for file in pathlib.Path().glob("site?/site.textproto"):
-            text = file.read_text().replace("/FOLDER", str(pathlib.Path.cwd()))
-            first, *rest = re.split(r"(?<=port: )\d+", text)
-            ports = [sites.folder(site).rpartition("_")[2] for site in (0, 1)]
-            file.write_text(first + "".join(a + b for a, b in zip(ports, rest, strict=True)))
 
     def test_the_history_of_sites_replays(self):
         def replay(folder, script):

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 
 HERE = pathlib.Path(__file__).resolve().parent
 # Oldest first. The first exported everything; each later one lists what it added to the second.
-RELEASES = ["4f9cbba", "09275f9", "0f58983e", "36e5f7e9", "d77703c9", "49ad9885"]
+RELEASES = ["4f9cbba", "09275f9", "0f58983e", "36e5f7e9", "d77703c9", "49ad9885", "8211d3ee"]
 
 # Label prefix -> source, the first match winning. Some headers cannot share a file with others: the
 # functions Place and Train hide types, starling::testing hides GoogleTest, LibTorch has a CHECK of

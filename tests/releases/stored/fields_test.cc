@@ -35,9 +35,9 @@ using ::testing::IsEmpty;
 // The default of each field by its name. Messages are in it too, with no value.
 using Fields = std::map<std::string, std::string>;
 
-constexpr std::pair<int, const char*> kReleases[] = {{1, "4f9cbba"},  {2, "09275f9"},
-                                                     {3, "0f58983e"}, {4, "36e5f7e9"},
-                                                     {4, "d77703c9"}, {4, "49ad9885"}};
+constexpr std::pair<int, const char*> kReleases[] = {
+    {1, "4f9cbba"},  {2, "09275f9"},  {3, "0f58983e"}, {4, "36e5f7e9"},
+    {4, "d77703c9"}, {4, "49ad9885"}, {5, "8211d3ee"}};
 
 Fields FieldsOf(const std::string& release) {
   const std::string text = ReadFile("tests/releases/stored/" + release + ".fields.txt").value();

@@ -1,9 +1,9 @@
 """Makes the archives of a release: what its own program and Python package store.
 
-    git worktree add ../release 49ad9885
+    git worktree add ../release 8211d3ee
     (cd ../release && ./bazelw build //python:package //tests:starling)
     for part in runs relay; do
-      unshare --uts python3 tests/releases/stored/make.py 49ad9885 ../release $part
+      unshare --uts python3 tests/releases/stored/make.py 8211d3ee ../release $part
     done
 
 A fourth argument names a virtual environment with a pip installation of the release, which then
@@ -12,8 +12,8 @@ takes the place of the checkout's build; run the script with its Python. All par
 
 `sites` needs root and etcd, `relay` root and sshd, and `loops` a Python 3.11 whose torch has FSDP2.
 The UTS namespace lets the script hide the host name, which is in sealed checkpoint manifests. Each
-archive also has the results that the release itself reached when it went on. Archives of past
-releases are never made again.
+archive also has the results that the release itself reached when it went on, and in writer.json
+what wrote it. Archives of past releases are never made again.
 """
 
 import functools
@@ -87,6 +87,12 @@ FEDERATED = """model { name: "python" config { file: "normalized.py" net: "net()
 dataset { name: "python" config { file: "net.py" train: "points(80, 0)" test: "points(16, 80)" } }
 algorithm { name: "python" config { make: "FedAvg()" } }
 """
+SLOW_LINK = """algorithm { name: "overlapped_diloco"
+  config { fragments: 16 scale_inner_lr: true outer_momentum: 0.6 row_weights: true
+           bfloat16_state: true spike_factor: 10 } }
+mixing { compressor { name: "one_bit" } memory: 0.9 every_steps: 4 }
+"""
+ADAMW = 'optimizer { name: "adamw" config { lr: 0.01 weight_decay: 0.3 } }\n'
 SIM = 'backend { name: "sim" config { cluster: "laptop" compute_ms: 10 } }\n'
 
 
@@ -160,10 +166,20 @@ RUNS_OF = {
         # It ends with an exchange in flight.
         "overlapped": BOWL + TRAIL + algorithm("overlapped_diloco") + ONE_BIT,
     },
+    "8211d3ee": {
+        "local_sgd": BOWL + TRAIL + algorithm("local_sgd") + "mixing { every_steps: 3 }",
+        # A user's copy of the recipe methods/slow_link.
+        "fragments": BOWL + TRAIL + SLOW_LINK + ADAMW,
+        "table": MLP + TABLE + RING + train("eval_every_steps: 4 gradient_norm_examples: 8"),
+    },
 }
 # A release that keeps the format of the one before it need not repeat all common runs.
 UNCHANGED = {"allreduce", "leave", "osgp", "stale", "tracking"}
-LEFT_OUT = {"d77703c9": UNCHANGED, "49ad9885": UNCHANGED | {"arms", "gossip"}}
+LEFT_OUT = {
+    "d77703c9": UNCHANGED,
+    "49ad9885": UNCHANGED | {"arms", "gossip"},
+    "8211d3ee": UNCHANGED | {"arms", "lost_worker"},
+}
 ARMS = (
     BOWL
     + RING
@@ -181,6 +197,19 @@ SMALL = [
     "--set=mixing.every_steps=4",
     "--set=train.max_steps=10",
 ]
+# Runs that name a recipe, by their flags.
+RECIPE_RUNS_OF = {
+    "8211d3ee": {
+        "slow_link": ["--config=methods/slow_link", *SMALL],
+        "slow_link_adamw": [
+            "--config=methods/slow_link",
+            *SMALL,
+            '--set=optimizer={name: "adamw" config {lr: 0.01 weight_decay: 0.3}}',
+        ],
+    },
+}
+SLOW_LINK_ARM = """arm { name: "slow_link" base_file: "methods/slow_link" }\n"""
+IID = 'partition { name: "iid" }\n'
 RATES = 'axis { path: "optimizer.config.lr" values: ["0.01", "0.03"] }'
 SWEEPS = {"grid": f"base {{ {BOWL}{RING}{train()} }} {RATES} seeds: 2"}
 # The range ends below the best rate, so the search is extended.
@@ -213,6 +242,12 @@ SWEEPS_OF = {
     },
     "d77703c9": {},
     "49ad9885": {"package": f"base {{ {BOWL}{RING}{PACKAGE}{train()} }} {RATES}"},
+    "8211d3ee": {
+        "slow_link": f"base {{ {BOWL}{IID}{train()} }} {SLOW_LINK_ARM}{RATES}",
+        "half_slow_link": f"base {{ {PACED}{IID}{train(steps=40)} }} {SLOW_LINK_ARM}seeds: 3",
+        "task_axis": f'base {{ {BOWL}{train()} }} {RATES} task_axis: "topology.name"'
+        + ' axis { path: "topology.name" values: ["ring", "complete"] }',
+    },
 }
 HALF = f"base {{ {PACED}{RING}{train(steps=40)} }} seeds: 3"
 LOST = (
@@ -222,6 +257,16 @@ LOST = (
     + """min_workers: 2 backend { name: "tcp" }
 mixing { timeout_seconds: 8 } checkpoint { every_steps: 10 keep: 1 }"""
 )
+AUTO_JOB = ["auto_job", "auto_savers", "auto_task"]
+# The modules that a part's script imports, besides small_task.
+MODULES_OF = {
+    "auto_saves": ["auto_one_job", *AUTO_JOB],
+    "auto_distributed": ["auto_one_job", *AUTO_JOB],
+    "auto_nodes": ["auto_one_job", *AUTO_JOB],
+    "auto_labs": AUTO_JOB,
+    "auto_frameworks": ["auto_task", "fsdp2"],
+    "auto_fsdp2": ["auto_frameworks", "auto_task", "fsdp2"],
+}
 
 
 def png(pixels: bytes) -> bytes:
@@ -387,7 +432,10 @@ def make_runs(release: str, binary: str) -> None:
     maker.stopped_run("stopped", config("stopped", stopped))
     if release != "4f9cbba":
         maker.run("recipe", ["--config=methods/diloco", *SMALL])
+    if release != "4f9cbba" and "lost_worker" not in LEFT_OUT.get(release, ()):
         maker.run_with_lost_worker("lost_worker", config("lost_worker", LOST))
+    for name, flags in RECIPE_RUNS_OF.get(release, {}).items():
+        maker.run(name, flags)
     for name, text in {**SWEEPS, **SWEEPS_OF[release]}.items():
         maker.sweep(name, text, stop=name.startswith("half"))
     maker.sweep("half", HALF, stop=True)
@@ -414,6 +462,18 @@ def make_by_script(python_path: list[Path], call: str, *inputs: str) -> None:
     subprocess.run([sys.executable, "-c", script], env=env, check=True)
 
 
+def record_writer(release: str, binary: str, has_script: bool) -> None:
+    writer = {
+        "release": release,
+        "version": subprocess.check_output([binary, "--version"], text=True).splitlines()[0],
+    }
+    if has_script:
+        from script_archives import arithmetic  # Runs need no torch in this Python.
+
+        writer["arithmetic"] = arithmetic()
+    Path("writer.json").write_text(json.dumps(writer, indent=2) + "\n")
+
+
 def main(release: str, checkout: Path, part: str, installation: Path | None) -> None:
     socket.sethostname("localhost")
     os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
@@ -435,7 +495,9 @@ def main(release: str, checkout: Path, part: str, installation: Path | None) -> 
         "checkpoints": lambda: by_script(in_processes(2), part, "remembering", "small_task"),
     }
     # Any other part has a script of its name, which starts its own processes.
-    makers.get(part, lambda: by_script("script.store(folder)", part, "small_task"))()
+    modules = [part, "small_task", *MODULES_OF.get(part, ())]
+    makers.get(part, lambda: by_script("script.store(folder)", *modules))()
+    record_writer(release, binary, has_script=Path("small_task.py").exists())
     anonymize(binary)
     tar = "tar --create --xz --sparse --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner"
     subprocess.run([*tar.split(), f"--file={HERE}/{name}.tar.xz", "-C", "..", name], check=True)

@@ -13,12 +13,20 @@ from tests import starling
 from tools.test_sample import pairwise
 
 HERE = Path(__file__).absolute().parent
-RELEASES = {"4f9cbba": 1, "09275f9": 2, "0f58983e": 3, "36e5f7e9": 4, "d77703c9": 4, "49ad9885": 4}
+RELEASES = {
+    "4f9cbba": 1,
+    "09275f9": 2,
+    "0f58983e": 3,
+    "36e5f7e9": 4,
+    "d77703c9": 4,
+    "49ad9885": 4,
+    "8211d3ee": 5,
+}
 CPU = "--cpu=avx2"
 # These need LibTorch, as do recipes. The others take the binary that starts faster.
 WITH_TORCH = set(
     """attributes federated groups images labels_from_1 micro_batches package python table stages
-    recipe recipes""".split()
+    recipe recipes slow_link slow_link_adamw half_slow_link""".split()
 )
 # Runs whose results a later format has corrected, and words of the correction.
 CORRECTED = {
