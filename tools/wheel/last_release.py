@@ -1,72 +1,142 @@
 """Runs the last release's own python/release_tests, taken from Git, on a wheel of this build.
 
-    ./bazelw run //tools/wheel:last_release [-- NAME_test.py...]
+    ./bazelw run //tools/wheel:last_release [-- [--release=COMMIT] [--shard=I/N] NAME_test.py...]
 
-They notice a change of behaviour, which the probes of names and signatures cannot.
+They notice a change of behaviour, which the probes of names and signatures cannot. Without
+--release and names, it also runs the files that ALSO_BY_DEFAULT names of earlier releases.
 """
 
+import argparse
 import os
+import re
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
+from typing import NamedTuple
 
 import pinned_packages
 import pinned_tests
 
-RELEASE = "49ad9885"
-# Entries FILE:CASE, each with its reason, such as a private name that has changed.
-LEFT_OUT: list[str] = [
-    # It expects evaluations to repeat the outer model.
-    "low_bandwidth_test.py:test_under_auto_only_the_last_iteration_averages_exactly",
-    # It expects no warning of a collective that a framework makes in every step.
-    "assumptions_test.py:test_rare_ones_and_those_of_frameworks_or_inside_a_worker_are_not",
-    # It expects flatten_optimizer_state_dict to be refused.
-    "checkpoints_test.py:test_what_would_lose_the_state_is_told",
-    # They call the private TrainingHandle.copy_local_tensors.
-    "gpu_site_bytes_test.py:test_an_outer_step_copies_only_its_fragment",
-    "gpu_site_bytes_test.py:test_four_processes_hold_the_outer_state_once",
-    "gpu_site_bytes_test.py:test_two_processes_hold_the_outer_state_once",
-]
+RELEASE = "8211d3ee"
+# Files of earlier releases that the default run includes.
+ALSO_BY_DEFAULT = {"49ad9885": ["gpu_site_bytes_test.py"]}
+# For each release, entries FILE:CASE with their reasons, such as a documented change.
+LEFT_OUT: dict[str, list[str]] = {
+    RELEASE: [],
+    "49ad9885": [
+        # It expects evaluations to repeat the outer model.
+        "low_bandwidth_test.py:test_under_auto_only_the_last_iteration_averages_exactly",
+        # It expects no warning of a collective that a framework makes in every step.
+        "assumptions_test.py:test_rare_ones_and_those_of_frameworks_or_inside_a_worker_are_not",
+        # It expects flatten_optimizer_state_dict to be refused.
+        "checkpoints_test.py:test_what_would_lose_the_state_is_told",
+    ],
+}
 _RECIPE = '{"recipe": "methods/low_bandwidth"}'
-# Replacements in the release's files, where a small one keeps a case out of LEFT_OUT.
-EDITS: dict[str, dict[str, str]] = {
-    # The option of docs/upgrade.md must restore the choices that these cases expect of auto.
-    "python/release_tests/low_bandwidth_test.py": {
-        "settings=None):": f"settings=None):\n    settings = {_RECIPE} | (settings or {{}})",
-        'method="auto", group=mesh': f'method="auto", group=mesh, set={_RECIPE}',
-    },
-    # The table must name every recipe, and a starling.Algorithm trains on GPUs.
-    "docs/combinations.md": {
-        "its recipe, `low_bandwidth`": "its recipes, `slow_link` and `low_bandwidth`",
-        "script) | yes | yes | no | no | no | no |": "script) | yes | yes | no | no | no | yes |",
+# For each release, replacements in its files, where a small one keeps a case out of LEFT_OUT.
+EDITS: dict[str, dict[str, dict[str, str]]] = {
+    RELEASE: {},
+    "49ad9885": {
+        # The option of docs/upgrade.md must restore the choices that these cases expect of auto.
+        "python/release_tests/low_bandwidth_test.py": {
+            "settings=None):": f"settings=None):\n    settings = {_RECIPE} | (settings or {{}})",
+            'method="auto", group=mesh': f'method="auto", group=mesh, set={_RECIPE}',
+        },
+        # The private copy_local_tensors is gone. A site now holds a step's average in this way.
+        "python/release_tests/gpu_site_bytes_test.py": {
+            "model.averaged()": (
+                "TrainingHandle(model).average_of_step(evaluates=True, asks_once=True)"
+            ),
+            "TrainingHandle(model).copy_local_tensors(), ": "",
+        },
+        # The table must name every recipe, and a starling.Algorithm trains on GPUs.
+        "docs/combinations.md": {
+            "its recipe, `low_bandwidth`": "its recipes, `slow_link` and `low_bandwidth`",
+            "script) | yes | yes | no | no | no | no |": (
+                "script) | yes | yes | no | no | no | yes |"
+            ),
+        },
     },
 }
 
 
-def apply_edits(tree: Path) -> None:
-    for name, replacements in EDITS.items():
+class Shard(NamedTuple):
+    """Every `total`th file, beginning with the `number`th."""
+
+    number: int
+    total: int
+
+
+def parse_shard(text: str) -> Shard:
+    match = re.fullmatch(r"([0-9]+)/([0-9]+)", text)
+    if not match or not 1 <= int(match[1]) <= int(match[2]):
+        raise argparse.ArgumentTypeError(f"expected I/N with I from 1 to N, but found {text!r}")
+    return Shard(int(match[1]), int(match[2]))
+
+
+def extract(release: str, tree: Path) -> None:
+    workspace = os.environ["BUILD_WORKSPACE_DIRECTORY"]
+    archive = subprocess.run(["git", "archive", release], cwd=workspace, stdout=subprocess.PIPE)
+    if archive.returncode != 0:
+        sys.exit(f"this checkout lacks commit {release}; run: git fetch --unshallow")
+    tree.mkdir()
+    subprocess.run(["tar", "--extract"], cwd=tree, input=archive.stdout, check=True)
+
+
+def apply_edits(release: str, tree: Path) -> None:
+    for name, replacements in EDITS[release].items():
         text = (tree / name).read_text(encoding="utf-8")
         for old, new in replacements.items():
             if text.count(old) != 1:
-                sys.exit(f"{name} of {RELEASE} must have {old!r} exactly once; update EDITS")
+                sys.exit(f"{name} of {release} must have {old!r} exactly once; update EDITS")
             text = text.replace(old, new)
         (tree / name).write_text(text, encoding="utf-8")
 
 
-def main(names: list[str]) -> bool:
-    workspace = os.environ["BUILD_WORKSPACE_DIRECTORY"]
-    archive = subprocess.run(["git", "archive", RELEASE], cwd=workspace, stdout=subprocess.PIPE)
-    if archive.returncode != 0:
-        sys.exit(f"this checkout lacks commit {RELEASE}; run: git fetch --unshallow")
+def run_files(release: str, tree: Path, names: list[str]) -> bool:
+    print(f"== release {release}: {' '.join(names)}", flush=True)
+    pinned = pinned_packages.installed(tree / pinned_tests.FOLDER / "requirements.txt")
+    flags = [f"--without={case}" for case in LEFT_OUT[release]]
+    return pinned_tests.run_files(tree, names, pinned, flags)
+
+
+def main(release: str | None, names: list[str], shard: Shard) -> bool:
+    chosen = release or RELEASE
+    earlier = {} if release or names else ALSO_BY_DEFAULT
     with tempfile.TemporaryDirectory() as scratch:
-        subprocess.run(["tar", "--extract"], cwd=scratch, input=archive.stdout, check=True)
-        tree = Path(scratch)
-        apply_edits(tree)
-        pinned = pinned_packages.installed(tree / pinned_tests.FOLDER / "requirements.txt")
-        flags = [f"--without={case}" for case in LEFT_OUT]
-        return pinned_tests.run_files(tree, names or pinned_tests.all_files(tree), pinned, flags)
+        trees = {commit: Path(scratch, commit) for commit in (chosen, *earlier)}
+        for commit, tree in trees.items():
+            extract(commit, tree)
+            apply_edits(commit, tree)
+        known = pinned_tests.all_files(trees[chosen])
+        if unknown := [name for name in names if name not in known]:
+            sys.exit(f"{pinned_tests.FOLDER} of {chosen} has no test {', '.join(unknown)}")
+        wanted = {chosen: names or known, **earlier}
+        files = [(commit, name) for commit in wanted for name in wanted[commit]]
+        of_shard: dict[str, list[str]] = {}
+        for commit, name in files[shard.number - 1 :: shard.total]:
+            of_shard.setdefault(commit, []).append(name)
+        if not of_shard:
+            sys.exit(f"shard {shard.number}/{shard.total} has none of the {len(files)} files")
+        passed = [run_files(commit, trees[commit], of_shard[commit]) for commit in of_shard]
+    return all(passed)
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("--release", choices=list(EDITS), help="runs only this release's files")
+    parser.add_argument(
+        "--shard",
+        type=parse_shard,
+        default=Shard(1, 1),
+        metavar="I/N",
+        help="runs every Nth file, beginning with the Ith; I counts from 1",
+    )
+    parser.add_argument("names", nargs="*", metavar="NAME_test.py")
+    return parser.parse_args()
 
 
 if __name__ == "__main__":
-    sys.exit(0 if main(sys.argv[1:]) else 1)
+    options = parse_arguments()
+    sys.exit(0 if main(options.release, options.names, options.shard) else 1)
