@@ -97,14 +97,21 @@ starling_library(
     deps = [":exchange_costs", ":exchange_plan", ":recursion"],
 )
 
-starling_library(name = "step_speedup")
+# auto's chooser changes often. In a batch, an edit would link again every program that uses this folder.
+starling_library(name = "step_speedup", batched = False)
 
 starling_library(
     name = "interval_choice",
+    batched = False,
     deps = [":closed_forms", ":exchange_costs", ":recursion", ":step_speedup"],
 )
 
-starling_test(name = "interval_choice_test", deps = [":interval_choice", ":step_speedup"])
+starling_test(
+    name = "interval_choice_test",
+    # Any tag keeps a test out of this folder's shared program, whose other tests an edit would rerun.
+    tags = ["own_program"],
+    deps = [":interval_choice", ":step_speedup"],
+)
 
 starling_library(
     name = "runtime_model",
