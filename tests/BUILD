@@ -3,28 +3,59 @@ load("//experiments:experiment.bzl", "starling_experiment")
 load("//tests:driver.bzl", "TEST_PLUGINS", "driver_proof", "driver_test", "light_driver")
 load("//third_party/unity:test_list.bzl", "CC_TESTS")
 
-# The beginnings of the labels that //tests:quick leaves out.
+# The beginnings of the labels that //tests:quick leaves out. The parts of .ci/release run them.
 NOT_QUICK = (
     # They need etcd.
     "//experiments/sites/etcd:etcd_member_test",
     "//experiments/sites:once_stores_test",
     # They compute long. //optim/testing:all_algorithms_test has every algorithm.
+    "//cluster/pipeline/placements/dtfm:dtfm_test",
     "//cluster:fit_test",
+    "//comm/backends/tcp:tcp_test",
     "//comm/live:live_members_test",
+    "//data/datasets/python:python_test",
     "//data/testing:all_data_test",
+    "//experiments/prediction/placements:placement_advice_test",
+    "//experiments/report:report_test",
     "//experiments/training/rehearsal:rehearse_all_test",
+    "//models/gpt2:gpt2_test",
+    "//models/python:python_test",
+    "//models/resnet:resnet_test",
+    "//models/transformer:transformer_test",
+    "//optim/algorithms/ad_psgd:ad_psgd_test",
+    "//optim/algorithms/consensus_control:consensus_control_test",
+    "//optim/algorithms/d2:d2_test",
     "//optim/algorithms/diloco:",
+    "//optim/algorithms/dssfn:dssfn_test",
+    "//optim/algorithms/gossip:gossip_test",
     "//optim/algorithms/gradient_tracking:",
+    "//optim/algorithms/powersgd:powersgd_test",
     "//optim/algorithms/qg_dsgdm:",
     "//optim/algorithms/sgp:",
+    "//optim/algorithms/slowmo:slowmo_test",
+    "//optim:elastic_worker_test",
+    "//topology/sun:sun_test",
     # They are programs of their own, for which many plug-ins would compile once more.
     "//experiments/plan/faults:faults_test",
+    "//experiments/plan:plan_test",
     "//experiments/prediction:advise_test",
+    "//experiments/prediction:declared_facts_test",
     "//experiments/prediction:predict_test",
-    "//experiments/training:conditions_test",
+    "//experiments/record/sinks/",
+    "//experiments/sweep/launchers/",
+    "//experiments/sweep/testing:",
+    "//experiments/training/features:remote_features_test",
+    "//experiments/training/measure:memory_test",
     "//experiments/training/pipeline:delayed_updates_test",
     "//experiments/training/pipeline:stages_test",
     "//experiments/training/pipeline:unequal_replicas_test",
+    "//experiments/training/rehearsal:rehearsal_test",
+    "//experiments/training/rehearsal:trial_test",
+    "//experiments/training/run:run_test",
+    "//experiments/training:conditions_test",
+    "//experiments/training:idle_client_test",
+    "//experiments/training:trainer_test",
+    "//optim:disagreement_noise_test",
 )
 
 # The README's tests: those in C++, trainings from configs, and a PyTorch script.
