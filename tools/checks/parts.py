@@ -48,7 +48,7 @@ def _print_status(options: argparse.Namespace) -> int:
     standings = {part.name: record.standing(part) for part in _named_or_all(options.names)}
     for name, standing in standings.items():
         verdict = "current" if standing.is_current else "due" if standing.is_due else "changed"
-        print(f"{name:<13} {verdict:<8} {standing}")
+        print(f"{name:<14} {verdict:<8} {standing}")
     return 0 if all(standing.is_current for standing in standings.values()) else 1
 
 

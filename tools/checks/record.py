@@ -65,7 +65,7 @@ def read() -> dict[str, str]:
 
 def write(part: str, commit: str) -> None:
     commits = read() | {part: commit}
-    lines = [f"{name:<13} {commits[name]}\n" for name in sorted(commits)]
+    lines = [f"{name:<14} {commits[name]}\n" for name in sorted(commits)]
     PATH.write_text(_HEADING + "".join(lines), encoding="utf-8")
 
 
