@@ -6,7 +6,7 @@ namespace starling {
 
 // tools/wheel/metadata.py reads this line. Raise it for every release, and enter it in CITATION.cff
 // and in the table of formats in docs/upgrade.md.
-inline constexpr char kStarlingVersion[] = "0.6.0";
+inline constexpr char kStarlingVersion[] = "0.7.0";
 
 }  // namespace starling
 
