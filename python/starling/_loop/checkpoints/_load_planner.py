@@ -9,7 +9,7 @@ are saved. Only the planner sees both sides, so Starling's keys are fitted to th
 import contextlib
 import functools
 import operator
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, TypeGuard
 
 import torch
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from torch.distributed.checkpoint import DefaultLoadPlanner
 
 KEY = "starling"
+ENGINE = "engine"  # the method's named tensors, in each part of a record
 ORIGIN = "origin"  # a state's run and its place there, which only sites record
 AUTO = "auto"  # the AutoSchedule of method="auto"
 LANES = "lanes"  # the number of lanes, which states from earlier releases lack
@@ -49,6 +50,14 @@ def _name(path: _Path) -> str:
 
 def _lookup(state: Any, path: _Path) -> Any:
     return functools.reduce(operator.getitem, path, state)
+
+
+def _has_stored_form(value: object, stored: Any) -> bool:
+    if not hasattr(stored, "size"):  # It was pickled.
+        return isinstance(value, str)
+    if not isinstance(value, torch.Tensor):
+        return False
+    return value.shape == stored.size and value.dtype == stored.properties.dtype
 
 
 def is_moment(path: _Path) -> bool:
@@ -128,6 +137,9 @@ class _LoadTarget:
             # A partial load keeps what the checkpoint lacks, and the script may count on that.
             if not getattr(self._planner, "allow_partial_load", False) and self._lacks_any(path):
                 self._fit_record(path)
+            if f"{_name(path)}.format" in self._stored:
+                for engine_path in self._paths_of_engines(path):
+                    self._request_as_stored(engine_path)
 
     def _paths_of_records(self) -> list[_Path]:
         """Leaves one place of a record that a framework has given to each parameter's name."""
@@ -226,30 +238,51 @@ class _LoadTarget:
                 self._drop((*path, name))
             elif levels > 1:
                 self._drop_absent_parts((*path, name), levels - 1)
-            else:
-                self._drop_absent_entries((*path, name, "engine"))
-                if not (_is_in_group(path[:-1]) or self._stored_below((*path, name, "moments"))):
-                    self._drop((*path, name, "moments"))
+            elif not (_is_in_group(path[:-1]) or self._stored_below((*path, name, "moments"))):
+                self._drop((*path, name, "moments"))
 
-    def _drop_absent_entries(self, path: _Path) -> None:
-        """A checkpoint of another recipe has other state. The resume checks what has come."""
-        for name in [*self._value_at(path[:-1]).get(path[-1], ())]:
-            if _name((*path, name)) not in self._stored:
-                self._drop((*path, name))
+    def _paths_of_engines(self, path: _Path) -> Iterator[_Path]:
+        """Yields the engine's entries in each part of a record that the checkpoint has too."""
+        value = self._value_at(path)
+        if ENGINE in value:
+            if self._stored_below(path):
+                yield (*path, ENGINE)
+            return
+        for key, part in list(value.items()):
+            if isinstance(part, dict):
+                yield from self._paths_of_engines((*path, key))
+
+    def _request_as_stored(self, path: _Path) -> None:
+        """Asks for the stored entries, with their types and shapes, and for no others.
+
+        Another release or recipe has other state, which the resume checks once it has come.
+        """
+        entries = self._value_at(path)
+        for key in list(entries):
+            if _name((*path, key)) not in self._stored:
+                self._drop((*path, key))
+        for name in self._stored_below(path):
+            key = name.removeprefix(f"{_name(path)}.")
+            if not _has_stored_form(entries.get(key), self._stored[name]):
+                entries[key] = self._request(name, (*path, key))
+
+    def _request(self, name: str, path: _Path) -> torch.Tensor | None:
+        """Returns the placeholder for a stored entry, which the caller puts at `path`."""
+        stored = self._stored[name]
+        value = None
+        if hasattr(stored, "size"):
+            value = torch.empty(stored.size, dtype=stored.properties.dtype, device="cpu")
+        self._planner.state_dict[name] = value
+        self._planner.mappings[name] = path
+        return value
 
     def _request_record(self, path: _Path) -> None:
         """Asks for the top-level record just as the checkpoint has it, if it has one."""
         self._drop(path)
         for name in self._stored_below(path):
             entry_path = self._saved_metadata.planner_data[name]
-            stored = self._stored[name]
-            value = None
-            if hasattr(stored, "size"):
-                value = torch.empty(stored.size, dtype=stored.properties.dtype, device="cpu")
             # Flattening has dropped the record's empty dicts.
             parent = self._value_at(path[:-1]).setdefault(KEY, {"buffers": {}})
             for part in entry_path[len(path) : -1]:
                 parent = parent.setdefault(part, {})
-            parent[entry_path[-1]] = value
-            self._planner.state_dict[name] = value
-            self._planner.mappings[name] = entry_path
+            parent[entry_path[-1]] = self._request(name, entry_path)

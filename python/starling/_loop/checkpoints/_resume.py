@@ -259,6 +259,9 @@ def load(
     session.parameters.read()
     stepper.restart()
     entries = record.get("engine") or {"steps": torch.tensor([record["steps"]], device="cpu")}
+    if session.has_changed_recipe:
+        # A load into the state of the script's first recipe may leave that one's entries behind.
+        entries = {name: entries[name] for name in stepper.entries() if name in entries}
     with session.abort_on_error():
         is_exact = not inexact_reason and loaded is not None
         kept = entries if is_exact else _engine_state.portable(entries, session.facts)
