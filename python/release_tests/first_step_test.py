@@ -4,18 +4,36 @@ import copy
 import functools
 import io
 import itertools
+import math
 import sys
 import unittest
 
 import starling
 import torch
 from apis import APIS, adamw, told, wrap
+from fake_times import pretend
 from site_jobs import sites
+from torch.optim import lr_scheduler
 from workers import assert_same, flat, loss, net, on, train
 
 
 def sgd(model):
     return torch.optim.SGD(model.parameters(), 0.01, 0.9)
+
+
+class Counting(torch.optim.Optimizer):
+    """Keeps a count and a moment that each step replaces, as optimizers of papers often do."""
+
+    def __init__(self, model, first_count=0):
+        super().__init__(model.parameters(), {"lr": 0.01})
+        self.first_count = first_count
+
+    def step(self, closure=None):
+        for parameter in self.param_groups[0]["params"]:
+            state = self.state[parameter]
+            state["step"] = state.get("step", self.first_count) + 1
+            state["mean"] = 0.9 * state.get("mean", 0) + parameter.grad
+            parameter.data -= self.param_groups[0]["lr"] * state["mean"]
 
 
 def loaded(make, states=None):
@@ -55,10 +73,51 @@ class OneJobTest(unittest.TestCase):
 
     @on(2)
     def test_a_finished_run_makes_no_step(self):
-        for api, method in itertools.product(APIS, ["allreduce", "diloco"]):
+        loop = wrap("DataParallel", *loaded(adamw, after_plain_steps(adamw, 9)), "allreduce")
+        with told("steps() goes on at step 9"):
+            self.assertEqual(steps_of(loop, 9), [])
+        for api in APIS:
+            model, optimizer = loaded(adamw)
+            steps_of(wrap(api, model, optimizer, "diloco"), 9)
+            states = model.state_dict(), optimizer.state_dict()
+            self.assertEqual(steps_of(wrap(api, *loaded(adamw, states), "diloco"), 9), [])
+
+    @on(2)
+    def test_a_second_stage_as_long_as_the_first_makes_all_its_steps(self):
+        cases = [*itertools.product(APIS, ["diloco", "auto"]), ("Optimizer", "allreduce")]
+        for api, method in cases:
             loop = wrap(api, *loaded(adamw, after_plain_steps(adamw, 9)), method)
-            with told("steps() goes on at step 9"):
-                self.assertEqual(steps_of(loop, 9), [])
+            with told("steps() counts from 0, although"):
+                self.assertEqual(steps_of(loop, 9), [*range(9)])
+
+    @on(2)
+    def test_a_fresh_scheduler_begins_a_new_run_and_a_loaded_one_resumes(self):
+        def schedule(optimizer):
+            warm_up = lr_scheduler.LinearLR(optimizer, total_iters=3)
+            decay = lr_scheduler.ExponentialLR(optimizer, 0.9)
+            return lr_scheduler.SequentialLR(optimizer, [warm_up, decay], [3])
+
+        for api, method in itertools.product(APIS, ["allreduce", "diloco"]):
+            for position, total in (0, 9), (0, 12), (9, 12):
+                loop = wrap(api, *loaded(adamw, after_plain_steps(adamw, 9)), method)
+                scheduler = schedule(loop.optimizer)
+                scheduler.load_state_dict(scheduler.state_dict() | {"last_epoch": position})
+                self.assertEqual(steps_of(loop, total), [*range(position, total)])
+                sampler = starling.Sampler(loop.api, range(99), 1, shuffle=False)
+                self.assertEqual(next(iter(sampler)), [total + 49 * loop.api.worker])
+
+    @on(2)
+    def test_a_count_that_each_step_replaces_tells_it_only_after_a_load(self):
+        makers = Counting, functools.partial(Counting, first_count=torch.tensor(0.0))
+        for make, method in itertools.product(makers, ["allreduce", "diloco"]):
+            model, optimizer = loaded(make)
+            train(model, optimizer, range(4))
+            states = copy.deepcopy((model.state_dict(), optimizer.state_dict()))
+            with told("steps() counts from 0, although"):
+                loop = wrap("DataParallel", model, optimizer, method)
+                self.assertEqual(steps_of(loop, 6), [*range(6)])
+            loop = wrap("DataParallel", *loaded(make, states), method)
+            self.assertEqual(steps_of(loop, 6), [4, 5])
 
     @on(2)
     def test_start_wins_over_an_outdated_record(self):
@@ -102,6 +161,16 @@ class OneJobTest(unittest.TestCase):
             self.assertRaisesRegex(starling.ConfigError, "start is", loop.api.steps, 9, start=start)
         steps_of(loop, 2)
         self.assertRaisesRegex(starling.ConfigError, "already trained", loop.api.steps, 9, start=5)
+
+
+class TotalTest(unittest.TestCase):
+    @on(2)
+    def test_auto_chooses_under_any_total(self):
+        for total in 2**62 - 1, sys.maxsize, 10**30, 10**400, 1e300, math.inf, 14.5:
+            loop = wrap("DataParallel", *loaded(adamw), "auto")
+            pretend(exchange_steps=2.5)
+            train(*loop[:2], itertools.islice(loop.api.steps(total), 14))
+            self.assertGreater(loop.api.history["choice"][-1]["at_step"], 0)
 
 
 class SitesTest(unittest.TestCase):

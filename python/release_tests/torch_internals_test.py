@@ -84,6 +84,13 @@ class BehaviourTest(unittest.TestCase):
         parts = internals.sparse_parts(torch.sparse_coo_tensor([[1, 1]], [2.0, 3.0], [4]))
         self.assertEqual([part.tolist() for part in parts], [[[1, 1]], [2, 3]])
 
+    def test_a_load_marks_an_optimizer(self):
+        optimizer = torch.optim.Optimizer(nn.Linear(1, 1).parameters(), {"lr": 1})
+        state = optimizer.state_dict()
+        self.assertFalse(internals.may_have_loaded(optimizer))
+        optimizer.load_state_dict(state)
+        self.assertTrue(internals.may_have_loaded(optimizer))
+
     def test_modules(self):
         model = nn.Linear(1, 1)
         names = [name for name, _ in torch.compile(model).named_parameters()]

@@ -50,6 +50,7 @@ _DDP = "torch.nn.parallel.distributed:DistributedDataParallel"
 _ACTIVATION_WRAPPER = (
     "torch.distributed.algorithms._checkpoint.checkpoint_wrapper:ActivationWrapper"
 )
+_SET_BY_LOAD = "differentiable"  # a key of an optimizer's defaults
 _FAILS = "training will fail"
 _ENDS_WORKERS = "SIGTERM may end a DataLoader's workers before the script saves"
 _MISPLACES = f"{_CHECKPOINT} may mix up the workers' states"
@@ -97,6 +98,7 @@ _NEEDS = [
     (f"{_DDP}.__init__", IGNORED_BY_DDP, "tensors that DDP ignores may be synchronized"),
     ("torch.optim:Optimizer.register_step_pre_hook", "_optimizer_step_pre_hooks", "hooks repeat"),
     ("torch.optim:Optimizer.register_step_post_hook", "_optimizer_step_post_hooks", "hooks repeat"),
+    ("torch.optim:Optimizer.__setstate__", _SET_BY_LOAD, "steps() may miss a loaded step count"),
     ("torch.optim.lr_scheduler:LRScheduler.step", "_step_count", "a straggler's schedule may lag"),
     (
         "torch.utils.data:DataLoader.__iter__",
@@ -299,6 +301,11 @@ def scheduler_calls(scheduler: Scheduler) -> int:
 
 def has_step_hooks(optimizer: torch.optim.Optimizer) -> bool:
     return any(getattr(optimizer, f"_optimizer_step_{when}_hooks", ()) for when in ("pre", "post"))
+
+
+def may_have_loaded(optimizer: torch.optim.Optimizer) -> bool:
+    """Is True after load_state_dict(), and always for a class that sets this default itself."""
+    return _SET_BY_LOAD in optimizer.defaults
 
 
 def is_placeholder(optimizer: torch.optim.Optimizer) -> bool:

@@ -12,32 +12,49 @@ from starling._loop.checkpoints import _record_age
 from starling._loop.checkpoints._load_planner import KEY, is_record
 from starling._loop.checkpoints._saved_state import StepSource
 from starling._loop.model import _optimizer_state
+from starling._loop.stepping import _schedulers
 
 REMEDY = "give the checkpoint's step to steps(total, start=step)"
 
 
-def _counted_step(optimizer: torch.optim.Optimizer) -> int:
-    """Returns the run's step as far as the state of an optimizer tells it, or 0."""
+def _loaded_step(optimizer: torch.optim.Optimizer) -> int:
+    """Returns the run's step as far as the loaded state of an optimizer tells it, or 0."""
     record = optimizer.param_groups[0].get(KEY)  # Plain all-reduce leaves it there, as DDP does.
     if not is_record(record):
-        return _optimizer_state.loaded_update_count(optimizer.state)
+        return _optimizer_state.loaded_update_count(optimizer)
     if not _optimizer_state.update_count(optimizer.state):
         return 0
     return int(record["steps"]) + (_record_age.steps_since(record, optimizer.state) or 0)
 
 
+def _resumed_step(
+    optimizers: Sequence[torch.optim.Optimizer], total: float, saves_step: bool
+) -> int:
+    """Returns the optimizers' count, or 0 if that belongs to another run, such as a first stage."""
+    loaded = max(map(_loaded_step, optimizers), default=0)
+    # Where Starling's own checkpoints hold only the count, a finished run must not train again.
+    fits = loaded < total if saves_step else loaded <= total
+    if not loaded or not fits:
+        return 0
+    groups = [group for optimizer in optimizers for group in optimizer.param_groups]
+    return 0 if _schedulers.are_fresh(groups) else loaded
+
+
 def _inferred(
-    trainings: Sequence[Training], optimizers: Sequence[torch.optim.Optimizer], total: float
+    trainings: Sequence[Training],
+    optimizers: Sequence[torch.optim.Optimizer],
+    total: float,
+    saves_step: bool,
 ) -> int:
     known = [one.stepper.steps for one in trainings if one.step_source is not StepSource.UNKNOWN]
     if known:
         return max(known)
     first = trainings[0]
     step = first.stepper.steps
-    counted = max(map(_counted_step, optimizers), default=0)
+    resumed = _resumed_step(optimizers, total, saves_step)
     warning = ""
-    if step < counted <= total:  # A larger count is that of another run, such as a pre-training.
-        step = counted
+    if step < resumed:
+        step = resumed
         warning = (
             f"steps() goes on at step {step}, by the loaded optimizer's count of updates. To begin "
             "a new run with that state, pass start=0"
@@ -47,6 +64,9 @@ def _inferred(
             f"steps() counts from {step}, although the optimizer has trained further. If this is "
             f"a resume, {REMEDY}"
         )
+        counts = (_optimizer_state.update_count(optimizer.state) for optimizer in optimizers)
+        if step == 0 and 0 < max(counts) <= total:
+            first.step_source = StepSource.NEW_RUN
     if warning and first.session.mesh.is_first:
         _warnings.warn(warning)
     return step
@@ -57,8 +77,12 @@ def settle(
     optimizers: Sequence[torch.optim.Optimizer],
     total: float,
     start: int | None,
+    saves_step: bool,
 ) -> None:
-    """Moves the trainings to the first step. That of a current record never goes back."""
+    """Moves the trainings to the first step. That of a current record never goes back.
+
+    `saves_step` says whether the checkpoints of these trainings hold a record.
+    """
     if start is not None:
         if isinstance(start, bool) or not isinstance(start, numbers.Integral) or start < 0:
             raise ConfigError(f"start is the number of steps made so far, not {start!r}")
@@ -70,7 +94,7 @@ def settle(
         return
     if first.step_source is StepSource.RECORD and (start or 0) <= step:
         return
-    target = _inferred(trainings, optimizers, total) if start is None else int(start)
+    target = _inferred(trainings, optimizers, total, saves_step) if start is None else int(start)
     if start is None and target == 0:
         return
     for training in trainings:

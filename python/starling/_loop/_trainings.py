@@ -14,10 +14,10 @@ from starling._loop import _abandoned, _first_step
 from starling._loop._training import Training
 from starling._loop.engine._membership import StopRequest
 from starling._loop.model._optimizer_state import has_trained
+from starling._loop.plan._run_length import check_total
 from starling._loop.profiling import _profile
 from starling._loop.stepping._join import Join
 from starling._loop.stepping._mode import StepMode
-from starling._loop.stepping._steps import check_total
 
 
 class Trainings:
@@ -25,6 +25,8 @@ class Trainings:
 
     starling.Optimizer has one, and starling.DataParallel may add one per optimizer.
     """
+
+    _SAVES_STEP = True
 
     def __init__(self, base: Training, module: torch.nn.Module) -> None:
         self.base = base
@@ -73,7 +75,7 @@ class Trainings:
         check_total(total)
         first = self.start_for_steps()
         first.session.check_usable()
-        _first_step.settle(self._running, self._all_optimizers(), total, start)
+        _first_step.settle(self._running, self._all_optimizers(), total, start, self._SAVES_STEP)
         return first
 
     def set_framework_report(self, report: FrameworkReport) -> None:

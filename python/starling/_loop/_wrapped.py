@@ -20,6 +20,7 @@ from starling._loop import _first_step, _training
 from starling._loop._training import Training
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._trainings import Trainings
+from starling._loop.checkpoints._saved_state import StepSource
 from starling._loop.engine._stepper import Phase
 from starling._loop.model import (
     _checks,
@@ -145,6 +146,8 @@ class DataParallelTrainings(Trainings):
 class AllReduceTrainings(DataParallelTrainings):
     """Plain all-reduce, in which the base training averages the gradients of all optimizers."""
 
+    _SAVES_STEP = False  # Its checkpoints are those of DDP.
+
     def __init__(
         self, base: Training, module: torch.nn.Module, options: Options, init_sync: bool
     ) -> None:
@@ -179,6 +182,7 @@ class AllReduceTrainings(DataParallelTrainings):
     def begin_loop(self, total: int, start: int | None) -> Training:
         base = super().begin_loop(total, start)
         self._is_step_settled |= start is not None or base.stepper.resumed_at > 0
+        self._is_step_settled |= base.step_source is StepSource.NEW_RUN
         if self._is_step_settled or base.stepper.steps > 0:
             return base
         if any(map(_optimizer_state.has_trained_moments, self._find_optimizers())):

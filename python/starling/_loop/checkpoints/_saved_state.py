@@ -55,6 +55,7 @@ class StepSource(enum.Enum):
 
     RECORD = "from a current record, or from the script"
     OPTIMIZER = "from an outdated record, and the optimizer's count since"
+    NEW_RUN = "It begins at 0, because the optimizer's count is that of an earlier stage."
     UNKNOWN = "It has at most an outdated record's step."
 
 

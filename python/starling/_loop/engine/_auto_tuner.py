@@ -23,6 +23,7 @@ from starling._loop.engine._auto_timing import StepTimer, WorkerTimes
 from starling._loop.engine._auto_window import TimingWindow
 from starling._loop.engine._session import Session
 from starling._loop.plan import _auto_request
+from starling._loop.plan._run_length import known_steps
 
 _MEASURED_STEPS = 8
 _STEPS_BETWEEN_REPORTS = 4
@@ -170,9 +171,6 @@ class AutoTuner:
             self._timer.note_end_of_update()
         return self._window.mixing(has_trained) if self._adapts else contextlib.nullcontext()
 
-    def _known_total(self) -> float:
-        return self._total if math.isfinite(self._total) else 0
-
     def _is_report_due(self, step: int) -> bool:
         """Has the same result in all processes of the worker."""
         schedule = self.schedule
@@ -188,7 +186,7 @@ class AutoTuner:
         session = self._session
         numbers = list(NO_REPORT)
         if self._is_report_due(step):
-            times = self._timer.of_worker(self._accepts_idling(), self._known_total())
+            times = self._timer.of_worker(self._accepts_idling(), known_steps(self._total))
             own = self._window.evaluation_ms(), self._window.lead_ms(self.schedule)
             means = (session.sum_in_worker(ms) / len(session.mesh.worker_ranks) for ms in own)
             numbers = TimingReport(times, *means).to_numbers()
@@ -266,7 +264,7 @@ class AutoTuner:
         self._adopt(Choice(step, interval, delay, trained_steps))
 
     def _choose(self, step: int) -> None:
-        times = self._timer.gather(self._accepts_idling(), self._known_total())
+        times = self._timer.gather(self._accepts_idling(), known_steps(self._total))
         # A member that has only idled or has just resumed has timed nothing, so the next mixing
         # tries again.
         if len(times) < 2 or not all(one.step_ms > 0 for one in times.values()):

@@ -28,11 +28,20 @@ def update_count(states: States) -> int:
     return max(map(int, _counters(states)), default=0)
 
 
-def loaded_update_count(states: States) -> int:
+def _was_loaded(optimizer: torch.optim.Optimizer) -> bool:
+    """Tells a loaded state from this process's own by how often it was written in place."""
+    counter = max(_counters(optimizer.state), key=int)
+    if isinstance(counter, torch.Tensor) and (writes := _torch_internals.version(counter)):
+        return writes < min(int(counter), _MORE_WRITES_THAN_A_LOAD)
+    # A counter that each step replaces, as a Python number is, shows no writes.
+    writes = max(map(_torch_internals.version, moments_in(optimizer.state)), default=0)
+    return writes < _MORE_WRITES_THAN_A_LOAD and _torch_internals.may_have_loaded(optimizer)
+
+
+def loaded_update_count(optimizer: torch.optim.Optimizer) -> int:
     """As `update_count`, but 0 if this process has made the updates, as in an earlier stage."""
-    counter = max(_counters(states), key=int, default=0)
-    writes = _torch_internals.version(counter) if isinstance(counter, torch.Tensor) else 0
-    return 0 if writes >= min(int(counter), _MORE_WRITES_THAN_A_LOAD) else int(counter)
+    count = update_count(optimizer.state)
+    return count if count and _was_loaded(optimizer) else 0
 
 
 def has_trained(optimizer: torch.optim.Optimizer) -> bool:

@@ -17,10 +17,21 @@ from starling._loop.model._parameters import Groups
 _SCHEDULER_TYPES = _torch_internals.Scheduler, lr_scheduler.ReduceLROnPlateau
 
 
+def _all_of(groups: Groups) -> list[object]:
+    all_schedulers = [obj for obj in gc.get_objects() if issubclass(type(obj), _SCHEDULER_TYPES)]
+    return [obj for obj in all_schedulers if _is_scheduler_of(groups, obj)]
+
+
+def are_fresh(groups: Groups) -> bool:
+    """Returns whether these groups have schedulers, and none of them has made a step."""
+    gc.collect()  # Workers would differ in their garbage.
+    positions = [vars(one)["last_epoch"] for one in _all_of(groups) if "last_epoch" in vars(one)]
+    return bool(positions) and max(positions) <= 0
+
+
 def _outermost(groups: Groups) -> list[object]:
     """Returns the schedulers of these groups that are not nested in another scheduler."""
-    all_schedulers = [obj for obj in gc.get_objects() if issubclass(type(obj), _SCHEDULER_TYPES)]
-    schedulers = [obj for obj in all_schedulers if _is_scheduler_of(groups, obj)]
+    schedulers = _all_of(groups)
     lists = [
         part for obj in schedulers for part in vars(obj).values() if isinstance(part, list | tuple)
     ]

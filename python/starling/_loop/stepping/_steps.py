@@ -1,7 +1,6 @@
 """steps(): counts a run's steps, and lets its members change between them."""
 
 import functools
-import math
 from collections.abc import Generator, Iterable, Iterator
 from typing import NamedTuple
 
@@ -9,13 +8,14 @@ import torch
 
 from starling import _engine, _warnings
 from starling._comm._terms import Property
-from starling._errors import ConfigError, Error, RunError
+from starling._errors import Error, RunError
 from starling._loop.checkpoints._state_transfer import StateTransfer, check_share
 from starling._loop.engine._elastic_membership import WAS_DROPPED, ElasticMembership
 from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Iteration, Stepper
 from starling._loop.model._optimizer_patch import StateDictMethods
+from starling._loop.plan._run_length import known_steps
 from starling._loop.stepping import _schedulers
 from starling._loop.stepping._mode import StepMode
 from starling._loop.stepping._scheduler_skips import SchedulerSkips
@@ -81,11 +81,6 @@ def _check_end(membership: ElasticMembership) -> None:
     else:
         return
     raise RunError(f"{why}, so its model is not the run's; the other sites have that")
-
-
-def check_total(total: object) -> None:
-    if isinstance(total, bool) or not isinstance(total, int | float) or not 0 <= total <= math.inf:
-        raise ConfigError(f"steps() takes the number of steps of the whole run, not {total!r}")
 
 
 def steps(
@@ -155,7 +150,7 @@ def steps(
                 reconciler.before_step()
                 if session.options.site is not None:
                     membership.set_properties(_describe_site(stepper, objects))
-        membership.set_total(math.ceil(total) if total < 2**62 else 0)
+        membership.set_total(known_steps(total))
         # This happens when a script that resumes skips an epoch.
         is_past = session.local_engine.steps() > total
         if not membership.has_joined and session.local_engine.steps() == total:
