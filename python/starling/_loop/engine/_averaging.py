@@ -14,6 +14,8 @@ from starling._loop.engine._average_screening import AverageScreen
 from starling._loop.engine._kept_average import KeptAverage, checksums_of, restore_buffers
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import AverageFlag, AverageTerms, Phase, Stepper
+from starling._loop.model._constraints import look_constrained
+from starling._loop.model._parameters import local
 from starling._loop.plan import _engine_state
 
 _FEWEST_COMPRESSED = 1 << 13  # A model with fewer parameters is sent exactly on any link.
@@ -53,6 +55,13 @@ def _holds_outer_model(stepper: Stepper, reconciler: StateReconciler) -> bool:
     return anchor is not None and session.parameters.equal(anchor)
 
 
+def _may_be_constrained(stepper: Stepper) -> bool:
+    """Only an exact average keeps a mask or a bound that all workers meet."""
+    parameters = stepper.session.parameters
+    is_edited = stepper.edit_watch.sees_edits(parameters)
+    return is_edited or look_constrained(map(local, parameters.params))
+
+
 def _may_compress(stepper: Stepper, reconciler: StateReconciler) -> bool:
     """Returns whether the weights differ from the run's outer model only by some local steps."""
     session = stepper.session
@@ -61,7 +70,9 @@ def _may_compress(stepper: Stepper, reconciler: StateReconciler) -> bool:
     if reconciler.is_first_step or session.options.legacy or session.membership.has_parted:
         return False
     size = sum(parameter.numel() for parameter in session.parameters.of_worker)
-    return size >= _FEWEST_COMPRESSED and not any(reconciler.changed())
+    if size < _FEWEST_COMPRESSED or any(reconciler.changed()):
+        return False
+    return not _may_be_constrained(stepper)
 
 
 def _barrier(
@@ -332,13 +343,14 @@ class Averager:
         backup = LocalModelBackup(saved_x, buffers, stepper.phase, in_gradient_buffer)
         stepper.enter(Phase.AVERAGED)
         self.backup = backup
-        try:
-            yield
-        finally:
+        with stepper.edit_watch.restoring(parameters):
             try:
-                self._restore_own_model()
+                yield
             finally:
-                self._drop_backup()
+                try:
+                    self._restore_own_model()
+                finally:
+                    self._drop_backup()
 
     def _restore_own_model(self) -> None:
         backup = self.backup

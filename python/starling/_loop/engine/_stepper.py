@@ -133,6 +133,10 @@ class Stepper:
         """Whether the outer step rejects what is not finite."""
         return self.tokens.are_weights or self.session.facts.rejects_outliers
 
+    @property
+    def _watches_edits(self) -> bool:
+        return self.session.facts.may_scale_progress or self.session.plan.asked.compresses_average
+
     def enter(self, phase: Phase) -> None:
         assert phase in _NEXT_PHASES[self._phase], (self._phase, phase)
         self._phase = phase
@@ -164,11 +168,11 @@ class Stepper:
         if self.tuner is not None:
             self._weighted_steps = self.tuner.begin_step(self.steps, trains=not self.is_idle)
         self._set_tokens()
-        if session.facts.may_scale_progress:
+        if self._watches_edits:
             self.edit_watch.before_step(session.parameters)
-            if self.edit_watch.has_found:
-                for control in session.stream_controls():
-                    control.set_weights_are_edited()
+        if session.facts.may_scale_progress and self.edit_watch.has_found:
+            for control in session.stream_controls():
+                control.set_weights_are_edited()
         session.comm.progress.set_in_step(True)
         with session.abort_on_error(), _timeline.span("begin step"):
             session.engine.begin_step()
@@ -244,8 +248,12 @@ class Stepper:
         self.may_step = not self.session.facts.needs_steps
         self._is_counted = False
         self.session.parameters.end_step()
-        if self.session.facts.may_scale_progress:
-            self.edit_watch.after_step(self.session.parameters)
+        if self._watches_edits:
+            self.edit_watch.after_step(
+                self.session.parameters,
+                is_urgent=self.session.facts.may_scale_progress,
+                is_last=self.current_iteration is not None and self.current_iteration.is_last,
+            )
 
     def after_step_without_engine(self) -> None:
         """Ends a step of plain all-reduce whose update the script skipped or made by itself."""

@@ -1,5 +1,8 @@
 """Notices a script that changes its weights between steps, as pruning and clamping do."""
 
+import contextlib
+from collections.abc import Iterator
+
 import torch
 
 from starling import _torch_internals
@@ -28,15 +31,24 @@ class EditWatch:
         self._steps = 0
         self._is_suspicious = False
         self._versions: int | None = None
+        self._own_writes = 0  # since the step
         self._norms: torch.Tensor | None = None
 
-    def after_step(self, parameters: Parameters) -> None:
+    def _is_check_due(self, is_urgent: bool, is_last: bool) -> bool:
+        if self._steps <= _FIRST_CHECKED_STEPS or self._is_suspicious:
+            return True
+        if is_urgent:
+            return self._steps % _STEPS_PER_CHECK == 0
+        return is_last or self._steps.bit_count() == 1
+
+    def after_step(self, parameters: Parameters, is_urgent: bool, is_last: bool) -> None:
+        """`is_urgent` says that the outer step depends on the result, and not only an average."""
         if self.has_found:
             return
         self._steps += 1
         self._versions = _versions(parameters)
-        is_due = self._steps <= _FIRST_CHECKED_STEPS or self._steps % _STEPS_PER_CHECK == 0
-        self._norms = _norms(parameters) if is_due or self._is_suspicious else None
+        self._own_writes = 0
+        self._norms = _norms(parameters) if self._is_check_due(is_urgent, is_last) else None
 
     def before_step(self, parameters: Parameters) -> None:
         if self._versions is not None:
@@ -45,6 +57,25 @@ class EditWatch:
             changes = (_norms(parameters) - self._norms).abs()
             self.has_found = bool((changes > _LEAST_CHANGE * self._norms).any())
         self.excuse()
+
+    def sees_edits(self, parameters: Parameters) -> bool:
+        """As `has_found`, but any write since the last step counts too, however little it does."""
+        if self.has_found:
+            return True
+        if self._versions is None:
+            return False
+        if _versions(parameters) != self._versions + self._own_writes:
+            return True
+        return self._norms is not None and not _norms(parameters).equal(self._norms)
+
+    @contextlib.contextmanager
+    def restoring(self, parameters: Parameters) -> Iterator[None]:
+        """Encloses Starling's own writes, after which the weights are as they were."""
+        before = _versions(parameters)
+        try:
+            yield
+        finally:
+            self._own_writes += _versions(parameters) - before
 
     def excuse(self) -> None:
         """Says that the weights are replaced with Starling's knowledge, as by a load."""
