@@ -68,6 +68,14 @@ starling_library(
 )
 
 starling_library(
+    name = "recipes",
+    deps = [
+        ":notes_cc_proto",
+        ":properties",
+    ],
+)
+
+starling_library(
     name = "job_report",
     deps = [
         ":membership_log",
@@ -100,6 +108,7 @@ starling_library(
         ":membership_log",
         ":notes_cc_proto",
         ":properties",
+        ":recipes",
         ":rollback",
         ":rules",
     ],
@@ -214,6 +223,7 @@ starling_library(
         ":membership_log",
         ":port_prober",
         ":properties",
+        ":recipes",
         ":rules",
         ":wait_reporter",
         ":wait_times",

@@ -141,6 +141,83 @@ TEST_F(DecisionTest, ASiteThatDiffersIsRefused) {
   EXPECT_EQ(entry.refusal().at("j3"), "site 3 and site 0 differ in the model");
 }
 
+// The term "the model" stands for the method: "a" is the earlier recipe, and "b" the default.
+std::string KnownRecipes(bool may_change) {
+  return absl::StrCat("recipes { term: 'the model' may_change: ", may_change ? "true" : "false",
+                      " recipe { name: 'earlier' digest: 'a' }"
+                      " recipe { name: 'default' digest: 'b' } }");
+}
+
+std::string VersionReport(const std::string& version) {
+  return absl::StrCat(" property { name: 'the version of Starling' value: '", version, "' }");
+}
+
+TEST_F(DecisionTest, AJoinerAdoptsTheRecipeOfMembersThatListNone) {
+  rules_.incompatibility = [](const auto&...) { return ""; };
+  Alarm("by: 3 job: 'j3' applies: true");
+  ReportMembers();
+  Report(3, KnownRecipes(/*may_change=*/true), "j", "b");
+  const live::Entry entry = After(0).value();
+  EXPECT_THAT(entry.change().worker(), ElementsAre(0, 1, 2));
+  EXPECT_EQ(entry.recipe().at("j3"), "earlier");
+  EXPECT_TRUE(entry.refusal().empty());
+  EXPECT_TRUE(entry.news().empty());
+}
+
+TEST_F(DecisionTest, NobodyAdoptsTheRecipeOfMembersThatAnsweredAnotherJob) {
+  Alarm("by: 4 job: 'j4' applies: true");
+  ReportMembers();
+  Report(3, KnownRecipes(/*may_change=*/true), "j", "b");
+  Report(4, "");
+  EXPECT_TRUE(After(0).value().recipe().empty());
+}
+
+TEST_F(DecisionTest, AJoinerThatIsAheadKeepsItsRecipe) {
+  Alarm("by: 3 job: 'j3' applies: true");
+  ReportMembers();
+  Report(3, "step: 50 " + KnownRecipes(/*may_change=*/true), "j", "b");
+  const live::Entry entry = After(0).value();
+  EXPECT_TRUE(entry.recipe().empty());
+  EXPECT_THAT(entry.refusal().at("j3"), HasSubstr("(default against earlier)"));
+}
+
+TEST_F(DecisionTest, AtAStartTheSiteThatCannotChangeGivesItsRecipeToAll) {
+  Alarm("by: 0 job: 'k0' applies: true");
+  for (const int site : {0, 1}) Report(site, KnownRecipes(/*may_change=*/true), "k", "b");
+  Report(2, "", "k", "a");
+  const live::Entry entry = After(0).value();
+  EXPECT_TRUE(entry.change().worker().empty());
+  EXPECT_EQ(entry.recipe().at("k0"), "earlier");
+  EXPECT_EQ(entry.recipe().at("k1"), "earlier");
+  EXPECT_TRUE(entry.refusal().empty());
+}
+
+TEST_F(DecisionTest, ARefusalForTheRecipeNamesBothVersionsAndTheOption) {
+  rules_.incompatibility = [](const auto&...) { return ""; };
+  Alarm("by: 3 job: 'j3' applies: true");
+  const std::string member = "is_member: true " + KnownRecipes(true) + VersionReport("0.7.0");
+  for (const int site : {0, 1, 2}) Report(site, member, "j", "b");
+  Report(3, VersionReport("0.5.0"), "j", "a");
+  const live::Entry entry = After(0).value();
+  const std::string& refusal = entry.refusal().at("j3");
+  EXPECT_THAT(refusal, HasSubstr("Site 3 has version 0.5.0 of Starling, and site 0 has 0.7.0"));
+  EXPECT_THAT(refusal, HasSubstr(R"(Give site 3 set={"recipe": "default"}, or begin a new run )"
+                                 R"(with set={"recipe": "earlier"})"));
+  EXPECT_THAT(entry.news(), ElementsAre(refusal));
+}
+
+TEST_F(DecisionTest, AnyRefusalNamesTheVersionsIfTheyDiffer) {
+  Alarm("by: 3 job: 'j3' applies: true");
+  const std::string member = "is_member: true" + VersionReport("0.6.0");
+  for (const int site : {0, 1, 2}) Report(site, member, "j", "c");
+  Report(3, KnownRecipes(/*may_change=*/true) + VersionReport("0.7.0"), "j", "b");
+  const live::Entry entry = After(0).value();
+  EXPECT_TRUE(entry.recipe().empty());
+  EXPECT_THAT(entry.refusal().at("j3"),
+              HasSubstr("differ in the model. Site 3 has version 0.7.0 of Starling, and site 0 "
+                        "has 0.6.0"));
+}
+
 TEST_F(DecisionTest, APropertyRefusesASiteOnlyIfBothRequireIt) {
   Alarm("by: 3 job: 'j3' applies: true");
   for (const int site : {0, 1}) Report(site, "is_member: true");

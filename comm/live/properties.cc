@@ -45,6 +45,10 @@ live::Property VersionProperty() {
   return version;
 }
 
+std::string ReportedVersion(const live::Report& report) {
+  return PropertiesByName(report).at(VersionProperty().name()).value();
+}
+
 std::vector<PropertyDifference> CompareProperties(int site, const live::Report& report,
                                                   int reference, const live::Report& of_reference) {
   const std::map<std::string, live::Property> others = PropertiesByName(of_reference);

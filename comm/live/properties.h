@@ -19,6 +19,9 @@ struct PropertyDifference {
 // Returns Starling's version, which every site reports.
 live::Property VersionProperty();
 
+// Returns the version in the report of a site's first shard.
+std::string ReportedVersion(const live::Report& report);
+
 // Takes the reports of the two sites' first shards.
 std::vector<PropertyDifference> CompareProperties(int site, const live::Report& report,
                                                   int reference, const live::Report& of_reference);

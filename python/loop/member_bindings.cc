@@ -144,6 +144,21 @@ void SetProperties(MembershipAgent& agent, py::handle list) {
   agent.SetProperties(std::move(properties));
 }
 
+// Takes a Recipes of starling/_comm/_terms.py.
+live::Recipes RecipesFrom(py::handle given) {
+  using Fields = std::tuple<std::map<std::string, std::string>, bool, std::string>;
+  const auto [digests, may_change, term] = given.cast<Fields>();
+  live::Recipes recipes;
+  recipes.set_term(term);
+  recipes.set_may_change(may_change);
+  for (const auto& [name, digest] : digests) {
+    live::Recipes::Recipe& recipe = *recipes.add_recipe();
+    recipe.set_name(name);
+    recipe.set_digest(digest);
+  }
+  return recipes;
+}
+
 std::unique_ptr<LoopMembers> OpenSite(const std::shared_ptr<LoopPlan>& plan, int rank,
                                       py::handle handler, const py::kwargs& given) {
   SiteRequest request;
@@ -163,6 +178,7 @@ std::unique_ptr<LoopMembers> OpenSite(const std::shared_ptr<LoopPlan>& plan, int
   for (const py::handle digest : given["equivalent_settings"]) {
     request.lanes.add_equivalent_settings(digest.cast<std::string>());
   }
+  if (!given["recipes"].is_none()) request.recipes = RecipesFrom(given["recipes"]);
   const auto python = std::make_shared<PythonPreemptionHandler>(handler);
   request.notify = [python](const std::string& text) {
     python->Call([&](py::handle self) { self.attr("log")(text); }).IgnoreError();
@@ -270,6 +286,7 @@ STARLING_BINDINGS(module) {
           "has_parted",
           [](MembershipAgent& agent) { return agent.origin().parting() != live::Origin::WITH_RUN; })
       .def("lanes_of_run", &MembershipAgent::lanes_of_run)
+      .def("recipe_of_run", &MembershipAgent::recipe_of_run)
       .def("abandon", &MembershipAgent::Abandon)
       .def("set_total", &MembershipAgent::SetTotal)
       .def("note_final_step", &MembershipAgent::NoteFinalStep)

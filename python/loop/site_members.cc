@@ -68,6 +68,7 @@ absl::StatusOr<std::unique_ptr<LiveMembers>> OpenSiteMembers(const LoopPlan& pla
   options.name = {site.worker, request.job, request.shard};
   options.shards = request.shards;
   options.lanes = request.lanes;
+  options.recipes = std::move(request.recipes);
   options.rules = ChangeRules::OfSites(site.sites(), settings.min_workers,
                                        plan.config.mixing().timeout_seconds());
   options.rules.interval = plan.config.mixing().every_steps();

@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -39,6 +40,7 @@ struct SiteRequest {
   std::function<bool()> wants_to_leave;
   std::string run_name;
   live::Lanes lanes;
+  std::optional<live::Recipes> recipes;
 };
 
 // Waits for no other site. Returns INVALID_ARGUMENT if the folder does not fit the plan.

@@ -77,6 +77,7 @@ class ElasticMembership(Membership, Communicator):
         self._method = self._plan.facts.method
         self._agreement = self._plan.agreement(among_sites=True)
         self._details = self._plan.details()
+        self._recipes = None if self._options.site is None else self._plan.recipes()
 
     def connect(self, plan: Plan) -> Communicator:
         return self
@@ -94,7 +95,7 @@ class ElasticMembership(Membership, Communicator):
     def open(self, exchange_layout: ExchangeLayout, lanes: Lanes | None) -> None:
         mesh = self._mesh
         plan = self._plan
-        if plan.facts.method != self._method:  # A checkpoint has changed the recipe of "auto".
+        if plan.facts.method != self._method:  # The recipe of "auto" has changed.
             self._describe_plan()
         device = self._plan.parameters.device
         process_lane = LanePlan(
@@ -176,6 +177,7 @@ class ElasticMembership(Membership, Communicator):
                 for agreement in equivalents
             ],
             lanes=exchange_layout.count,
+            recipes=self._recipes,
         )
 
     def set_total(self, total: int) -> None:
@@ -225,9 +227,14 @@ class ElasticMembership(Membership, Communicator):
                 return next_step
             except Error:
                 lanes = self._agent.lanes_of_run() if self._agent else None
-                if lanes is None or transfer.is_downloading:
+                recipe = self._agent.recipe_of_run() if self._agent else None
+                if (lanes is None and recipe is None) or transfer.is_downloading:
                     raise
-            transfer.change_lanes(lanes)
+            if recipe is not None:
+                self.preemption.log(f"this site adopts the recipe {recipe}, which its run has")
+                transfer.change_recipe(recipe)
+            elif lanes is not None:
+                transfer.change_lanes(lanes)
 
     @property
     def members(self) -> list[int]:

@@ -395,6 +395,18 @@ class Stepper:
         kept = entries if keeps_pending_step else _engine_state.without_pending_step(entries)
         _engine_state.restore(session.engine, kept, whole=True)
 
+    def change_recipe(self, recipe: str) -> None:
+        """Starts another recipe of method="auto" from the weights. All processes call it."""
+        session = self.session
+        entries = self.entries()
+        counters = on_host({name: entries[name] for name in _engine_state.COUNTERS}, copy=True)
+        del entries  # They would keep the old engine's memory beside the new one's.
+        session.plan.adopt_recipe(recipe)
+        session.restart_in(session.exchange_layout.count)
+        _engine_state.restore(session.engine, counters, whole=False)
+        if self.tuner is not None:
+            self.tuner.restore(None, self.steps, has_own_progress=False)
+
     def restart(self, plan: _loop_plan.Plan | None = None) -> None:
         """Drops a step that has begun, and replaces the engine by one that has made none."""
         self.quiesce()

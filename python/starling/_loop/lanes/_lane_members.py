@@ -6,7 +6,7 @@ the all-gather that ends each run of the LaneExecutor.
 
 import dataclasses
 from collections.abc import Callable, Iterable, Sequence
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from starling import _engine
 from starling._comm._terms import Property
@@ -14,6 +14,8 @@ from starling._gpu import _device
 from starling._loop.lanes._executor import LaneObserver
 from starling._loop.lanes._interfaces import Agent, ProcessTransfer
 from starling._loop.lanes._lanes import Lanes, LocalLane
+
+_Value = TypeVar("_Value")
 
 
 @dataclasses.dataclass
@@ -40,6 +42,7 @@ class _ProcessStatus(NamedTuple):
     site: _SiteStatus
     stops_all: bool
     lanes_of_run: int | None
+    recipe_of_run: str | None
 
 
 class _LaneStart(NamedTuple):
@@ -50,8 +53,8 @@ class _LaneStart(NamedTuple):
     has_frozen: bool
 
 
-def _first_known(counts: Iterable[int | None]) -> int | None:
-    return next((count for count in counts if count is not None), None)
+def _first_known(values: Iterable[_Value | None]) -> _Value | None:
+    return next((value for value in values if value is not None), None)
 
 
 class LaneMembers(LaneObserver):
@@ -76,6 +79,7 @@ class LaneMembers(LaneObserver):
         self._has_pushed_state = False
         self._stops_all = False
         self._lanes_of_run: int | None = None
+        self._recipe_of_run: str | None = None
         lanes.connect(members)
         lanes.executor.observe(self)
 
@@ -166,11 +170,12 @@ class LaneMembers(LaneObserver):
                 sites_that_never_idle=self.sites_that_never_idle(),
                 exchange_seconds=self.exchange_seconds(),
             )
-        return _ProcessStatus(site, self._stops_all, self.lanes_of_run())
+        return _ProcessStatus(site, self._stops_all, self.lanes_of_run(), self.recipe_of_run())
 
     def receive_status(self, statuses: list[_ProcessStatus]) -> None:
         self._received = statuses[0].site
         self._lanes_of_run = _first_known(status.lanes_of_run for status in statuses)
+        self._recipe_of_run = _first_known(status.recipe_of_run for status in statuses)
         if any(status.stops_all for status in statuses):
             self.stop_all()
 
@@ -184,6 +189,10 @@ class LaneMembers(LaneObserver):
     def lanes_of_run(self) -> int | None:
         counts = [agent.lanes_of_run() for agent in self._agents]
         return _first_known([*counts, self._lanes_of_run])
+
+    def recipe_of_run(self) -> str | None:
+        recipes = [agent.recipe_of_run() for agent in self._agents]
+        return _first_known([*recipes, self._recipe_of_run])
 
     def set_origin(self, text: str) -> bool:
         self._received.origin = text

@@ -39,7 +39,7 @@ class MethodRequest(NamedTuple):
     is_auto: bool = False
     sets_interval: bool = False
     recorded_choices: object = None  # of a history that is replayed
-    follows_checkpoint: bool = False  # A checkpoint of the other recipe changes `method`.
+    follows_run: bool = False  # A checkpoint or the other sites may change the recipe.
     keeps_average_exact: bool = False
     adapts: bool = True
 
@@ -51,9 +51,8 @@ class MethodRequest(NamedTuple):
     def leaves_memory_to_recipe(self) -> bool:
         return self.method in RECIPES and "mixing.memory" not in _paths(self.overrides)
 
-    def with_other_recipe(self) -> "MethodRequest":
-        other = EARLIER_RECIPE if self.method == RECIPE else RECIPE
-        return MethodRequest(other, *self[1:])
+    def with_recipe(self, recipe: str) -> "MethodRequest":
+        return MethodRequest(recipe, *self[1:])
 
 
 def _nested_paths(overrides: object) -> Iterator[str]:
@@ -85,7 +84,7 @@ def resolve(options: Options) -> MethodRequest:
     if options.method != "auto" or os.path.isfile("auto"):
         return MethodRequest(options.method, options.overrides)
     if not isinstance(options.overrides, Mapping):
-        return MethodRequest(RECIPE, options.overrides, is_auto=True, follows_checkpoint=True)
+        return MethodRequest(RECIPE, options.overrides, is_auto=True, follows_run=True)
     overrides = dict(options.overrides)
     recipe = overrides.pop(RECIPE_KEY, None)
     is_exact = _pop_flag(overrides, EXACT_AVERAGE_KEY, False)
@@ -98,7 +97,7 @@ def resolve(options: Options) -> MethodRequest:
     if recipe is None:
         recipe = _recipe_of_history(choices)
     paths = _paths(overrides)
-    follows_checkpoint = recipe is None
+    follows_run = recipe is None
     if recipe is None:
         recipe = EARLIER_RECIPE if paths & _NEED_EARLIER_RECIPE else RECIPE
     if not isinstance(recipe, str) or recipe not in RECIPES:
@@ -107,5 +106,5 @@ def resolve(options: Options) -> MethodRequest:
         )
     sets_interval = INTERVAL in paths
     return MethodRequest(
-        recipe, overrides, True, sets_interval, choices, follows_checkpoint, is_exact, adapts
+        recipe, overrides, True, sets_interval, choices, follows_run, is_exact, adapts
     )

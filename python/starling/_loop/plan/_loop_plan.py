@@ -1,5 +1,6 @@
 """Validates a script's options, model and optimizer, and builds the engine's plan from them."""
 
+import contextlib
 import dataclasses
 import hashlib
 import os
@@ -9,7 +10,7 @@ from typing import Any
 import torch
 
 from starling import _config, _engine
-from starling._comm._terms import Agreement, Term
+from starling._comm._terms import Agreement, Recipes, Term
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import ConfigError
 from starling._gpu import _device
@@ -65,6 +66,14 @@ def _text_without_optimizer(method: _config.Config) -> str | None:
     return _config.text({name: value for name, value in method.items() if name != "optimizer"})
 
 
+def _has_method(plan: _engine.LoopPlan, saved: str) -> bool:
+    try:
+        plan.check_same_method(saved)
+    except ConfigError:
+        return False
+    return True
+
+
 def _worker_and_site_count(mesh: WorkerMesh, options: Options) -> tuple[int, int]:
     """Returns this worker's rank, and how many sites its folder lists."""
     if not isinstance(options.run_name, str | None):
@@ -84,7 +93,7 @@ class Plan:
     """The validated setup of a method in one process: parameters, inner optimizer, engine plan.
 
     Constructing it checks everything and changes nothing. `also` names frozen parameters to mix,
-    and `asked` is an earlier plan's method, which a checkpoint may have changed.
+    and `asked` is an earlier plan's method, which a checkpoint or other sites may have changed.
     """
 
     def __init__(
@@ -214,20 +223,40 @@ class Plan:
         """
         try:
             self.engine_plan.check_same_method(saved)
-        except ConfigError as error:
-            if not self.asked.follows_checkpoint:
+        except ConfigError:
+            plans = self._plans_by_recipe() if self.asked.follows_run else {}
+            fitting = [recipe for recipe, plan in plans.items() if _has_method(plan, saved)]
+            if not fitting:
                 raise
-            asked = self.asked.with_other_recipe()
-            request: _engine.PlanRequest = {**self._request, "file_or_recipe": str(asked.method)}
-            try:
-                _engine.LoopPlan(**request).check_same_method(saved)
-            except ConfigError:
-                raise error from None
-            self.asked = asked
-            self._request = request
-            self._plan_in_engine()
+            self.adopt_recipe(fitting[0])
             return True
         return False
+
+    def adopt_recipe(self, recipe: str) -> None:
+        self.asked = self.asked.with_recipe(recipe)
+        self._request["file_or_recipe"] = recipe
+        self._plan_in_engine()
+
+    def _plans_by_recipe(self) -> dict[str, _engine.LoopPlan]:
+        """Leaves out the recipes of method="auto" that the script's set= does not fit."""
+        plans = {}
+        for recipe in _auto_request.RECIPES:
+            request: _engine.PlanRequest = {
+                **self._request,
+                "file_or_recipe": recipe,
+                "rehearse": False,
+            }
+            with contextlib.suppress(ConfigError):
+                plans[recipe] = _engine.LoopPlan(**request)
+        return plans
+
+    def recipes(self) -> Recipes | None:
+        """Returns what lets other sites tell this one which recipe of method="auto" they run."""
+        if not self.asked.is_auto:
+            return None
+        plans = self._plans_by_recipe().items()
+        digests = {recipe: self._digest_of_method(Facts.of(plan)) for recipe, plan in plans}
+        return Recipes(digests, may_change=self.asked.follows_run)
 
     def _choose_in_place_class(self) -> type[InPlaceParameters] | None:
         """Returns a class that avoids copying the parameters, if any. It may replan for that."""
@@ -397,9 +426,9 @@ class Plan:
         """Whether workers must exchange weights in order to agree, unless all or none have SGD."""
         return self.scales_inner_lr or "algorithm.config.row_weights: true" in self.facts.fields
 
-    def _digest_of_method(self) -> str:
-        method: tuple[object, ...] = self.facts.method, self.facts.clip_norm
-        if self.facts.tunes_interval:
+    def _digest_of_method(self, facts: Facts) -> str:
+        method: tuple[object, ...] = facts.method, facts.clip_norm
+        if facts.tunes_interval:
             return digest((method, "auto", self.asked.sets_interval))
         return digest(method)
 
@@ -414,7 +443,7 @@ class Plan:
         return {
             Term.TRAINED: digest(trained),
             Term.FROZEN: digest(others),
-            Term.METHOD: self._digest_of_method(),
+            Term.METHOD: self._digest_of_method(facts),
             Term.BUCKETS: digest(list(facts.bucket_ends)),
             Term.IN_BACKWARD: bool(options.in_backward),
             Term.DETERMINISTIC: bool(options.deterministic),
