@@ -38,8 +38,9 @@ class TrainingMixin:
         Args:
             total: The number of steps of the whole run.
             start: The steps behind a checkpoint that a job without Starling may have saved. The
-                default is the optimizer's own count, as Adam has one, and 0 ignores that. The step
-                in Starling's own state wins if it is later.
+                default is the loaded optimizer's own count, as Adam has one, unless that leaves no
+                step to make or the scheduler is fresh. 0 ignores the count. The step in Starling's
+                own state wins if it is later.
             share: What else such a site takes over: dicts, and objects with a `state_dict`.
             find_schedulers: Adds the optimizer's schedulers to a `share` that has none.
             idle_steps: With `method="auto"`, lets this site leave out iterations if it is slower
@@ -109,7 +110,7 @@ class TrainingMixin:
         Args:
             exact: With `method="auto"`, the workers by default send their differences from the
                 outer model in about five bits. With True they send their whole weights, as they
-                do with any other method.
+                do with any other method, or if the script constrains its weights.
         """
         for training in self._trainings.running():
             training.average(exact)
