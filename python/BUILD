@@ -31,7 +31,7 @@ starling_library(
     target_compatible_with = PYTHON_ONLY,
     deps = [
         "//core/python:interpreter",
-        "//python/engine",
+        "//python/engine:without_chooser",
         "//python/parts:metric",
         "//python/parts:partition",
     ],
@@ -46,7 +46,7 @@ embedded_package(
 )
 
 # The same with only the modules that C++ and such plug-ins import. The tests' programs link it, so
-# that their results survive an edit of any other module.
+# that their results survive an edit of any other module, or of auto's chooser.
 embedded_package(
     name = "parts_for_tests",
     srcs = [
@@ -63,6 +63,7 @@ embedded_package(
         "starling/_gpu/*.py",
         "starling/_plugins/*.py",
     ]),
+    engine = "//python/engine:without_chooser",
 )
 
 # An installed program runs inside Python, and imports the installed package.

@@ -3,12 +3,13 @@
 load("//core:library.bzl", "embedded_texts")
 load("//third_party/pybind11:python_only.bzl", "PYTHON_ONLY")
 
-def embedded_package(name, srcs, visibility = None):
+def embedded_package(name, srcs, engine = "//python/engine", visibility = None):
     """Declares the plug-in that runs algorithms, topologies and compressors written in Python.
 
     Args:
       name: of the target. A program links one such target.
       srcs: the package's modules that Python code can import inside that program.
+      engine: the bindings that those modules use.
       visibility: of the target.
     """
     embedded_texts(
@@ -25,7 +26,7 @@ def embedded_package(name, srcs, visibility = None):
         srcs = [name + "_sources.cc"],
         tags = ["manual"],
         target_compatible_with = PYTHON_ONLY,
-        deps = [":embedded"],
+        deps = [":embedded", engine],
         alwayslink = True,
     )
     native.alias(

@@ -39,6 +39,15 @@ starling_library(
 cc_library(
     name = "engine",
     deps = [
+        ":without_chooser",
+        "//python/loop:chooser_bindings",
+    ],
+)
+
+# Plug-ins in Python need no more than this.
+cc_library(
+    name = "without_chooser",
+    deps = [
         ":bindings",
         ":runs",
         "//python/loop:bindings",

@@ -185,6 +185,20 @@ starling_library(
     alwayslink = True,
 )
 
+# In no batch, so that only what names it is linked again after an edit of the chooser.
+starling_library(
+    name = "chooser_bindings",
+    hdrs = [],
+    batched = False,
+    target_compatible_with = PYTHON_ONLY,
+    deps = [
+        "//cluster:interval_choice",
+        "//python/engine:bindings",
+        "//third_party/pybind11",
+    ],
+    alwayslink = True,
+)
+
 starling_library(
     name = "bindings",
     hdrs = [],
@@ -195,7 +209,6 @@ starling_library(
         ":method",
         ":python_calls",
         ":torch_device",
-        "//cluster:interval_choice",
         "//core:status",
         "//core/ops:host_threads",
         "//experiments/recipes",

@@ -64,10 +64,10 @@ none 'a test that uses LibTorch needs the tag torch, by which sanitizers leave i
     - attr(tags, '\b(torch|mpi|manual)\b', //...), //third_party/torch)"
 # A batch or a shared test program would hand each edit of auto's chooser to all that links it.
 chooser='(//cluster:interval_choice + //cluster:step_speedup)'
-none "no unity batch may hold auto's chooser, or a user of it besides the bindings" \
-  "attr(tags, starling_batched, kind(cc_library, rdeps(//..., $chooser, 1))) - //python/loop:bindings"
+none "no unity batch may hold auto's chooser, or a user of it" \
+  "attr(tags, starling_batched, kind(cc_library, rdeps(//..., $chooser, 1)))"
 none "no shared test program may link auto's chooser" \
-  "somepath(attr(program, '.+', kind(test_source, //...)), $chooser)"
+  "somepath(attr(program, '.+', kind(test_source, //...)) + //tests/programs:starling, $chooser)"
 
 # The templates of plug-ins are built by tests/new_plugins.sh.
 built=$(./bazelw query --noshow_progress --ui_event_filters=-info \

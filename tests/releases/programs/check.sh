@@ -1,6 +1,6 @@
 #!/bin/bash
 # Checks that plug-ins written for earlier releases still build (README.md beside this file). It
-# starts Bazel servers of its own, so .ci/run calls it; it is no Bazel test.
+# starts Bazel servers of its own, so .ci/release calls it; it is no Bazel test.
 #
 #   --train        also link, test and train in the user's workspace, which recompiles most of
 #                  Starling, because an external repository shares no cache entries with the tree
