@@ -66,7 +66,7 @@ def _inferred(
         )
         counts = (_optimizer_state.update_count(optimizer.state) for optimizer in optimizers)
         if step == 0 and 0 < max(counts) <= total:
-            first.step_source = StepSource.NEW_RUN
+            first.note_new_run()
     if warning and first.session.mesh.is_first:
         _warnings.warn(warning)
     return step

@@ -346,6 +346,10 @@ class Training:
                 self._drift_check.after_average()
             yield
 
+    def note_new_run(self) -> None:
+        """Settles that it begins at step 0, although its optimizer has counted updates."""
+        self.step_source = StepSource.NEW_RUN
+
     def start_at(self, steps: int) -> None:
         """Continues from the model's weights, after `steps` that were made without the method."""
         cause = "the checkpoint has no state of the method, which starts from its model"
