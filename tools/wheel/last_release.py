@@ -36,7 +36,15 @@ LEFT_OUT: dict[str, list[str]] = {
 _RECIPE = '{"recipe": "methods/low_bandwidth"}'
 # For each release, replacements in its files, where a small one keeps a case out of LEFT_OUT.
 EDITS: dict[str, dict[str, dict[str, str]]] = {
-    RELEASE: {},
+    RELEASE: {
+        # The option of docs/upgrade.md must restore a finished run that has only a count.
+        "python/release_tests/first_step_test.py": {
+            'with told("steps() goes on at step 9"):\n    ': "",
+            "            self.assertEqual(steps_of(loop, 9), [])": (
+                "self.assertEqual(steps_of(loop, 9, start=9), [])"
+            ),
+        },
+    },
     "49ad9885": {
         # The option of docs/upgrade.md must restore the choices that these cases expect of auto.
         "python/release_tests/low_bandwidth_test.py": {
