@@ -83,6 +83,16 @@ class FilesTest(unittest.TestCase):
                 loop.api.close()
 
     @on(2)
+    def test_16_bit_weights_resume_exactly_too(self):
+        make = functools.partial(net, dtype=torch.bfloat16)
+        own = f"{dist.get_rank()}.pt"
+        for api, method in itertools.product(APIS, ["diloco", "slow_link"]):
+            wanted = interrupted(api, method, 4, make)
+            for order in ORDERS:
+                loop = resumed(api, method, own, own, order, make)
+                assert_same(train(*loop[:2], range(4, 11)), wanted, 0)
+
+    @on(2)
     def test_either_api_resumes_the_others_run_with_its_buffers(self):
         class Persistent(Centred):
             def __init__(self):

@@ -136,7 +136,8 @@ class Training:
         with session.abort_on_error():
             session.comm.checked_barrier(Call.START)
             if self._belongs_to_module:  # The DataParallel has synchronized all other tensors.
-                sync.mean([*map(local, session.parameters.params)])
+                with self._reconciler.syncing():
+                    sync.mean([*map(local, session.parameters.params)])
                 return
             parameters, were_buffers_trained = self._were_trained()
             buffers = dict.fromkeys(session.model.buffers(), were_buffers_trained)

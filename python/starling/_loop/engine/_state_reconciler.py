@@ -1,7 +1,8 @@
 """Keeps the method's state right when a script resumes, loads weights or trains more parameters."""
 
+import contextlib
 import math
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Any
 
 import torch
@@ -84,6 +85,8 @@ class StateReconciler:
         self._has_weights = True  # False if the checkpoint had none for this worker
         self._loaded: LoadedWeights | None = None  # until the model is used
         self._resumes = 0
+        self._before_sync: list[float] = []  # the checksums on both sides of `syncing`
+        self._after_sync: list[float] = []
 
     def count_resume(self) -> int:
         self._resumes += 1
@@ -112,6 +115,16 @@ class StateReconciler:
 
     def _checksums(self) -> list[float]:
         return [checksum(parameter) for parameter in self._session.parameters.params]
+
+    @contextlib.contextmanager
+    def syncing(self) -> Iterator[None]:
+        """Encloses the averaging of loaded weights, which a resume is yet to recognize.
+
+        It could not recognize their mean once that is rounded to 16 bits.
+        """
+        self._before_sync = self._checksums()
+        yield
+        self._after_sync = self._checksums()
 
     def before_load(self, *_: object) -> None:
         self._stepper.edit_watch.excuse()
@@ -151,6 +164,8 @@ class StateReconciler:
             return
         self.checksums = loaded.checksums
         checksums = self._checksums()
+        if checksums == self._after_sync:
+            checksums = self._before_sync
         is_other = loaded.was_saved_with_other_model(checksums)
         if (is_certain and not is_other) or loaded.is_of_model(checksums):
             loaded.copy_to(self._session.parameters)
