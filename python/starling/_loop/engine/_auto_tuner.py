@@ -310,7 +310,7 @@ class AutoTuner:
             fragments=session.facts.fragments,
             delay=session.facts.delay,
             interval=session.facts.every_steps if session.plan.asked.sets_interval else 0,
-            run_steps=int(worst.total_steps),
+            run_steps=known_steps(int(worst.total_steps)),  # Earlier releases send any total.
         )
 
     def _report(self, job: Job, result: _engine.IntervalChoice, members: list[int]) -> None:
