@@ -27,7 +27,6 @@ from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.model import _checks, _optimizer_patch, _optimizer_state
-from starling._loop.model._hooks import not_compiled
 from starling._loop.model._optimizer_patch import OptimizerPatch, StateDictMethods
 from starling._loop.model._parameters import checksum, ignored, local
 from starling._loop.stepping import _overlap, _steps
@@ -238,7 +237,6 @@ class Training:
                 "own state, such as an outer momentum, is not restored"
             )
 
-    @not_compiled
     def step(
         self,
         closure: Callable[[], _Loss] | None,

@@ -10,6 +10,7 @@ from typing import Any, Protocol
 import torch
 
 from starling import _torch_internals
+from starling._loop.model._hooks import not_compiled
 from starling._torch_internals import SCALER_ATTRIBUTES
 
 _FRAMEWORKS = ("accelerate.", "lightning.", "lightning_fabric.", "pytorch_lightning.")
@@ -108,6 +109,7 @@ class OptimizerPatch:
                 if name in self._replaced:
                     attributes[name] = self._replaced[name]
 
+    @not_compiled
     def step(
         self,
         original_step: Callable[..., Any],
@@ -151,6 +153,7 @@ def as_plain(optimizer: torch.optim.Optimizer) -> Iterator[None]:
         _updating = was_updating
 
 
+@not_compiled
 def _before_any_step(
     optimizer: torch.optim.Optimizer, arguments: tuple[Any, ...], options: dict[str, Any]
 ) -> _torch_internals.CallArguments | None:

@@ -9,6 +9,7 @@ from typing import Any
 import torch
 
 from starling import _nested
+from starling._loop.model._hooks import not_compiled
 from starling._loop.model._optimizer_patch import OptimizerPatch
 from starling._torch_internals import SCALER_ATTRIBUTES
 
@@ -48,6 +49,7 @@ class WrapperOptimizerPatch(OptimizerPatch):
         self._key = key
         super().__init__(optimizer, self)
 
+    @not_compiled
     def step(self, original_step: Callable[..., Any], *arguments: Any, **options: Any) -> Any:
         # After an overflow the peers wait for this worker, so GradScaler must not skip the step.
         attributes = vars(self.optimizer)

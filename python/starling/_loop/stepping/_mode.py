@@ -72,7 +72,8 @@ class StepMode:
         on_gradient = self._gradient_hook()
         if on_gradient is None:
             return []
-        on_gradient = _hooks.weakly(on_gradient)
+        # A compiled function that calls backward() would have the hook traced.
+        on_gradient = _hooks.not_compiled(_hooks.weakly(on_gradient))
         return [
             _hooks.after_gradient(parameter, functools.partial(on_gradient, index))
             for index, parameter in enumerate(self._session.parameters.params)

@@ -9,6 +9,7 @@ from starling._errors import RunError
 from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
+from starling._loop.model._hooks import not_compiled
 from starling._loop.stepping._guards import StepGuards
 from starling._loop.stepping._mode import StepMode
 
@@ -79,6 +80,7 @@ class _BucketedMode(StepMode):
     def _call_after_backward(self) -> None:
         _torch_internals.after_backward(self._after_backward)
 
+    @not_compiled
     def _after_backward(self) -> None:
         # Reentrant checkpointing runs a backward pass inside a node of the real one.
         if (outer := _torch_internals.running_node()) is not None:
