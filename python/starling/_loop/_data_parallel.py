@@ -109,7 +109,7 @@ class DataParallel(TrainingMixin, _torch_internals.ReducerlessDDP):
         if not isinstance(module, torch.nn.Module):
             raise ConfigError(
                 f"the first argument is a module, not a {type(module).__name__}; wrap each of "
-                "several modules by itself"
+                "several modules by itself, or with site= one nn.ModuleDict of them"
             )
         ddp_options = _ddp_arguments.by_name(arguments, options)
         if "bucket_cap_mb" in ddp_options:

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple, TypeVar, cast
 
 import torch
 
-from starling import _torch_internals, _warnings
+from starling import _engine, _torch_internals, _warnings
 from starling._comm._communicator import Call
 from starling._comm._script_collectives import ScriptCollectiveCheck
 from starling._errors import ConfigError, Error
@@ -63,6 +63,24 @@ def synchronized() -> set[int]:
     """Returns the ids of the parameters that Starling trains now."""
     running = [training.session for training in _open if training.is_running]
     return {id(parameter) for session in running for parameter in session.parameters.params}
+
+
+def _check_site_is_free(site: str | os.PathLike[str]) -> None:
+    """Refuses a second training of one site, which would find its ports or its place taken."""
+    for training in list(_open):
+        session = training.session
+        if not training.is_running or session.has_ended or session.options.site is None:
+            continue
+        if os.path.realpath(session.options.site) != os.path.realpath(site):
+            continue
+        # Behind a relay a site listens at no port, so only its loop is in the way.
+        if session.membership.is_in_loop or not _engine.site_has_relay(os.fsencode(site)):
+            raise ConfigError(
+                "another starling.DataParallel or starling.Optimizer of this process trains as "
+                f"the site {os.fspath(site)}, and a site has one model. Put the modules into one "
+                "nn.ModuleDict, and wrap that in one starling.DataParallel, which may have several "
+                "optimizers. If the other wrapper has finished training, close() it first"
+            )
 
 
 class Training:
@@ -190,6 +208,8 @@ class Training:
     def run(self, base_state: StateDictMethods | None = None) -> None:
         """Starts the engine. Without a torch optimizer, `base_state` saves and loads for it."""
         optimizer = self.session.optimizer
+        if self.session.options.site is not None:
+            _check_site_is_free(self.session.options.site)
         self.mode.start()
         self.is_running = True
         # A training that only averages gradients has neither, and never saves or loads.
