@@ -42,22 +42,33 @@ def _is_of_framework(frame: types.FrameType) -> bool:
     return _warnings.package_of(frame) in _warnings.FRAMEWORKS
 
 
-def _describe_framework_call(frames: list[types.FrameType]) -> str:
+def _asking_method(frames: list[types.FrameType]) -> str:
     """Names the innermost method that has asked a framework's utilities for a collective."""
     for frame in frames:
         function = frame.f_code.co_name
         owner = frame.f_locals.get("self")
         if owner is None or any(verb in function for verb in _ON_REQUEST):
             continue
-        name = f"{type(owner).__name__}.{function}()"
-        return _OPTIONS_BY_METHOD.get(name, f"the collective in {name}")
-    return f"the collective in {frames[-1].f_code.co_name}()"
+        return f"{type(owner).__name__}.{function}()"
+    return f"{frames[-1].f_code.co_name}()"
 
 
 def warn_of_option(option: str) -> None:
     _warnings.warn(
         f"{option} makes the workers wait for each other in every local step, which undoes the "
         "method. Turn it off, or let it apply only every mixing.every_steps steps or more rarely"
+    )
+
+
+def _warn_of_method(method: str) -> None:
+    if method in _OPTIONS_BY_METHOD:
+        warn_of_option(_OPTIONS_BY_METHOD[method])
+        return
+    _warnings.warn(
+        f"the collective in {method} makes the workers wait for each other in every local step, "
+        "which undoes the method. The framework's own code makes it, and Starling knows no option "
+        "that turns it off. Unless it belongs to a callback that you can remove, start each worker "
+        "as a job of its own with site=, so that such collectives stay inside the worker"
     )
 
 
@@ -75,6 +86,7 @@ class ScriptCollectiveCheck:
         self._line: _warnings.Line | None = None  # of the script's last collective
         self._callers: set[str] = set()  # in this step
         self._option = ""  # of a framework, if that has caused the last collective
+        self._method = ""  # of a framework, if no known option has
         self._is_intercepting = False
 
     def _on_collective(self, group: "dist.ProcessGroup") -> None:
@@ -89,8 +101,8 @@ class ScriptCollectiveCheck:
         elif _known_to_adapters.intersection(functions):
             self._callers.add("known")
         elif functions and functions[-1] not in _ON_REQUEST:
-            self._callers.add("option")
-            self._option = _describe_framework_call(frames)
+            self._callers.add("method")
+            self._method = _asking_method(frames)
         else:
             self._callers.add("script")
             self._line = _warnings.script_line()
@@ -127,6 +139,9 @@ class ScriptCollectiveCheck:
             self.close()
             if "option" in callers:
                 warn_of_option(self._option)
+                return
+            if "method" in callers:
+                _warn_of_method(self._method)
                 return
             _warnings.warn(
                 "the script makes a collective of torch.distributed in most steps, so the workers "

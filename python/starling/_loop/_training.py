@@ -230,7 +230,7 @@ class Training:
             del optimizer.param_groups[0][_saved_state.KEY]
             if record is not None:
                 self._resume(torch_state, record, None)
-        elif _optimizer_state.has_trained(optimizer):
+        elif _optimizer_state.has_loaded_state(optimizer):
             self._warn_of_missing_record()
 
     def _resume(

@@ -133,7 +133,7 @@ class DataParallelTrainings(Trainings):
         self.base.session.comm.progress.record_thread()
         for training in self._running_in_forward():
             training.mode.on_forward_of_wrapper(syncs, self.model.training)
-        self._unsynced_check.tick()
+        self._unsynced_check.tick(self._optimizers)
 
     def _running_in_forward(self) -> list[Training]:
         return self._running

@@ -1,6 +1,8 @@
 """The message in which method="auto" tells its choice."""
 
 import json
+import sys
+import weakref
 
 from starling import _engine
 from starling._loop.engine._auto_choice import COMPRESSION, Job
@@ -8,6 +10,7 @@ from starling._loop.engine._session import Session
 from starling._loop.plan import _auto_request
 
 _ABOUT_EQUAL = 0.05  # in goodput
+_printers: "weakref.WeakSet[ChoicePrinter]" = weakref.WeakSet()
 
 
 def describe_speedup(job: Job) -> list[str]:
@@ -59,3 +62,34 @@ def describe(
     if job.limit() == COMPRESSION and plan.on_gpu and not session.is_state_on_gpu():
         sentences.append("The outer state is in host memory; on the GPU it would take less time.")
     return sentences
+
+
+class ChoicePrinter:
+    """Prints each new choice of one optimizer, unless an earlier one of its model does that."""
+
+    def __init__(self, session: Session) -> None:
+        self._session = session
+        self._steps = 0
+        self._printed: object = None
+        # The model's earlier printers, with the steps that each has counted by now.
+        self._earlier = weakref.WeakKeyDictionary(
+            {other: other._steps for other in _printers if other._session.model is session.model}
+        )
+        _printers.add(self)
+
+    def count_step(self) -> None:
+        self._steps += 1
+
+    def _follows_another(self) -> bool:
+        return any(
+            other._steps > steps and not other._session.has_ended
+            for other, steps in self._earlier.items()
+        )
+
+    def tell(self, job: Job, result: _engine.IntervalChoice, members: list[int]) -> None:
+        choice = result.interval, result.delay, result.trained_steps
+        if choice == self._printed or not self._session.mesh.is_first or self._follows_another():
+            return
+        self._printed = choice
+        sentences = describe(job, result, members, self._session)
+        print(f"starling: {' '.join(sentences)}\n", end="", file=sys.stderr, flush=True)

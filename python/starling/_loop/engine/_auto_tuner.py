@@ -11,7 +11,6 @@ has carried those of all, the members review their choice at the next one.
 import contextlib
 import dataclasses
 import math
-import sys
 from collections.abc import Iterator
 
 from starling import _engine
@@ -46,7 +45,7 @@ class AutoTuner:
         self._total: float = math.inf
         self.allows_idling = False  # by the script
         self._trained_steps = 0  # by this worker since the last mixing
-        self._reported: object = None
+        self._printer = _auto_report.ChoicePrinter(session)
 
     def _restart_timer(self) -> None:
         self._window.restart()
@@ -130,6 +129,7 @@ class AutoTuner:
     def begin_step(self, step: int, trains: bool) -> int:
         """Returns in how many steps of this interval the worker trains, up to this one."""
         self._follow_members(step)
+        self._printer.count_step()
         self._trained_steps += trains
         choice = self.schedule.at(step)
         applies_mean = step + 1 == self.schedule.interval_begin + choice.delay
@@ -290,7 +290,8 @@ class AutoTuner:
             job.latency_ms,
             exchange_ms - job.latency_ms,
         )
-        self._report(job, result, list(times))
+        if self._recorded is None:
+            self._printer.tell(job, result, list(times))
 
     def _describe_job(self, times: list[WorkerTimes]) -> Job:
         session = self._session
@@ -312,12 +313,3 @@ class AutoTuner:
             interval=session.facts.every_steps if session.plan.asked.sets_interval else 0,
             run_steps=known_steps(int(worst.total_steps)),  # Earlier releases send any total.
         )
-
-    def _report(self, job: Job, result: _engine.IntervalChoice, members: list[int]) -> None:
-        session = self._session
-        choice = result.interval, result.delay, result.trained_steps
-        if choice == self._reported or self._recorded is not None or not session.mesh.is_first:
-            return
-        self._reported = choice
-        sentences = _auto_report.describe(job, result, members, session)
-        print(f"starling: {' '.join(sentences)}\n", end="", file=sys.stderr, flush=True)

@@ -322,7 +322,8 @@ class StateReconciler:
         if session.facts.is_elastic:
             raise ConfigError(
                 "with site= or a history, the trained parameters stay the same; unfreeze and add "
-                "them before Starling gets the model"
+                "them before Starling gets the model. To keep some fixed for a while, give them a "
+                "parameter group whose learning rate is 0 until then"
             )
         stepper.checked_barrier(Call.NEW_PARAMETERS)
         session.parameters.read()

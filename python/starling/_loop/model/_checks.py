@@ -1,7 +1,7 @@
 """Checks of what Starling assumes of a script. Each is cheap, or runs ever more rarely."""
 
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 
 import torch
@@ -10,8 +10,10 @@ from starling import _torch_internals, _warnings
 from starling._comm._communicator import Communicator
 from starling._gpu._pieces import pieces
 from starling._loop.model._parameters import Parameters, checksum, is_sharded, local
+from starling._loop.model._wrapper_optimizers import parameters_of
 
 _SAMPLES_PER_TENSOR = 8
+_MOST_PASSES_OF_A_STEP = 128  # as with SAM and 64 accumulated batches
 _MOST_CHECKED = 1 << 20  # weights, by DivergenceCheck
 DIVERGENCE_REMEDY = (
     "halve the learning rate, or use methods/qsgd, which averages compressed gradients in every "
@@ -111,11 +113,14 @@ class UnsyncedParameterCheck:
         self._count = 0
         self._checksums: dict[str, float] | None = {}  # None after the warning
 
-    def tick(self) -> None:
+    def tick(self, optimizers: Iterable[torch.optim.Optimizer] = ()) -> None:
+        """`optimizers` may have yet to make their first step, which synchronizes their weights."""
         self._count += 1
         if self._checksums is None or not _is_due(self._count):
             return
         known = self._synchronized()
+        if self._count <= _MOST_PASSES_OF_A_STEP:  # SAM perturbs weights before that step.
+            known |= {id(p) for optimizer in optimizers for p in parameters_of(optimizer)}
         earlier = self._checksums
         self._checksums = {
             name: checksum(parameter)

@@ -44,6 +44,13 @@ def loaded_update_count(optimizer: torch.optim.Optimizer) -> int:
     return count if count and _was_loaded(optimizer) else 0
 
 
+def has_loaded_state(optimizer: torch.optim.Optimizer) -> bool:
+    """Is False for a state that this process has made, as by updates in gradient hooks."""
+    if update_count(optimizer.state):
+        return _was_loaded(optimizer)
+    return has_trained(optimizer) and _torch_internals.may_have_loaded(optimizer)
+
+
 def has_trained(optimizer: torch.optim.Optimizer) -> bool:
     return any(state.get("step", 1) > 0 for state in _of_parameters(optimizer.state))
 
