@@ -57,6 +57,7 @@ FRAMEWORK_SITES = [
     "framework_sites_test.py",
     "moves_test.py",
     "sharded_frameworks_test.py",
+    "slow_data_test.py",
     "split_epochs_test.py",
     "three_weeks_test.py",
     "unattended_frameworks_test.py",

@@ -13,6 +13,7 @@ def pretend(exchange_steps: float, slowness: float = 1, compression_steps: float
             step_ms=slowness * STEP_MS,
             shortest_step_ms=slowness * STEP_MS,
             compression_ms=compression_steps * STEP_MS,
+            may_idle=float(may_idle),
             latency_ms=0,
             exchange_ms=exchange_steps * STEP_MS,
         )

@@ -76,6 +76,7 @@ class Job:
     shuffle: bool = True
     has_teacher: bool = False  # a second wrapped model, which is not trained
     is_plain: bool = False  # for a Trainer without Starling
+    keeps_outer_step: bool = False  # of the method, in place of a plain average
     spare_weights: int = 0
     loader_workers: int = 0
     metric: Callable[[int], float] | None = None  # by step, for early stopping and the best model
@@ -92,8 +93,9 @@ class Job:
         if metric := self.metric:
             self.model.metric = lambda: metric(self.step())
         self.options.setdefault("method", {"algorithm": "diloco", "mixing": {"every_steps": EVERY}})
-        outer = {"algorithm.config.outer_lr": 1, "algorithm.config.outer_momentum": 0}
-        self.options["set"] = outer | self.options.get("set", {})
+        if not self.keeps_outer_step:
+            outer = {"algorithm.config.outer_lr": 1, "algorithm.config.outer_momentum": 0}
+            self.options["set"] = outer | self.options.get("set", {})
         torch.manual_seed(0)
         getattr(self, f"_in_{framework}")()
         return self.seen | {"w": self.model.w.detach().clone()}

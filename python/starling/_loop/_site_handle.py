@@ -12,6 +12,7 @@ from starling._loop._handle import TrainingHandle
 from starling._loop._trainings import Trainings
 from starling._loop._wrapped import DataParallelTrainings
 from starling._loop.checkpoints._state_transfer import OptionalShare
+from starling._loop.engine._auto_reading import timed_batches
 from starling._loop.engine._elastic_membership import ElasticMembership
 from starling._loop.model._bytes import digest_of
 from starling._loop.plan._site_properties import of_setting as property_of_setting
@@ -26,6 +27,7 @@ __all__ = [
     "digest_of",
     "property_of_setting",
     "property_of_tokenizer",
+    "timed_batches",
 ]
 
 # Those that have left their run, and still hold the site's ports.

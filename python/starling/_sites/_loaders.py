@@ -14,7 +14,7 @@ from torch.utils import data
 from starling import _nested, _torch_internals, _warnings
 from starling._comm._terms import Property
 from starling._errors import ConfigError, RunError
-from starling._loop._site_handle import digest_of
+from starling._loop._site_handle import digest_of, timed_batches
 from starling._sites._sampler import EpochBatchSampler, Sampler, has_jumped
 from starling._sites._site import Site
 
@@ -126,6 +126,7 @@ class SeekableBatches:
         self._epoch_sampler = epoch_sampler
         self._generator = torch.Generator()
         self._is_open_stream = False
+        self._iterate: Callable[[Any], Iterator[Any]] = iter
         if _has_indices(loader):
             self._skipping = _SkippingBatchSampler(
                 loader.batch_sampler if epoch_sampler is None else epoch_sampler
@@ -145,6 +146,16 @@ class SeekableBatches:
         except (TypeError, NotImplementedError):
             self.length = None
 
+    def time_reads(self) -> None:
+        """Lets method="auto" know the time of reading, which an idle step does not save."""
+        base = getattr(self.loader, "base_dataloader", None)
+        if base is None:
+            self._iterate = timed_batches
+            return
+        # Accelerate's loader also waits for the GPU's kernels, when it copies a batch there.
+        timed = loader_proxy(base, __iter__=lambda _: timed_batches(base))
+        vars(self.loader).update(base_dataloader=timed)
+
     def rest_of_epoch(self, epoch: int, skipped: int) -> Iterator[Any]:
         if epoch_sampler := self._epoch_sampler:
             key = epoch_sampler.seed, epoch_sampler.site, epoch_sampler.process, epoch, skipped
@@ -158,7 +169,7 @@ class SeekableBatches:
         if self._skipping is not None:
             self._skipping.skipped = skipped
             skipped = 0
-        return itertools.islice(self.loader, skipped, None)
+        return itertools.islice(self._iterate(self.loader), skipped, None)
 
     def _epochs(self, first: int, skipped: int) -> Iterator[Any]:
         for epoch in itertools.count(first):
@@ -223,6 +234,7 @@ def for_trainer(
     batches = SeekableBatches(loader, epoch_sampler)
     if batches.length == 0:
         raise ConfigError("the training loader has no batch")
+    batches.time_reads()
     if epoch_sampler is not None:
         site.report_split(epoch_sampler)
     if max_steps <= 0:

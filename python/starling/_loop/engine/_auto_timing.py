@@ -11,6 +11,7 @@ import torch
 
 from starling._gpu import _device
 from starling._loop.engine._auto_choice import compression_ms_of
+from starling._loop.engine._auto_reading import StepTally
 from starling._loop.engine._auto_schedule import AutoSchedule
 from starling._loop.engine._auto_window import TimingWindow
 from starling._loop.engine._session import Session
@@ -78,6 +79,7 @@ class StepTimer:
         self._update_begin = 0.0
         self._passes_ms: list[float] = []
         self._updates_ms: list[float] = []
+        self._tally = StepTally()
         self._probes: list[_Probe] = []
         self._first_steps: weakref.WeakKeyDictionary[StepTimer, int] = weakref.WeakKeyDictionary()
         _link.timers.add(self)
@@ -99,8 +101,10 @@ class StepTimer:
         begin = self._now_ms()
         for timer in _link.timers:
             self._first_steps.setdefault(timer, timer._steps())
-        if has_trained and self._last_end is not None:
-            self._passes_ms.append(begin - _link.probing_ms - self._last_end)
+        if self._last_end is None:
+            self._tally.skip()
+        else:
+            self._add_step(begin - _link.probing_ms - self._last_end, has_trained)
         with self._probe(probed_turns) if probed_turns else contextlib.nullcontext():
             self._update_begin = 1e3 * time.perf_counter()
             yield
@@ -108,6 +112,11 @@ class StepTimer:
         if probed_turns:
             _link.probing_ms += end - begin - self._update_ms()
         self._last_end = end - _link.probing_ms
+
+    def _add_step(self, ms_before_update: float, has_trained: bool) -> None:
+        if has_trained:
+            self._passes_ms.append(ms_before_update)
+        self._tally.add((ms_before_update + has_trained * self._update_ms()) / 1e3, has_trained)
 
     def note_end_of_update(self) -> None:
         """Tells the optimizer's update from the mixing, also where every step mixes."""
@@ -191,7 +200,7 @@ class StepTimer:
                 exchange_ms=means.exchange_ms,
                 exchange_mb=means.exchange_mb,
                 shortest_step_ms=means.step_ms,
-                may_idle=float(may_idle),
+                may_idle=float(may_idle and not means.is_limited_by_data),
                 total_steps=total_steps,
             )
         best = self._best_probe()
@@ -206,7 +215,7 @@ class StepTimer:
             latency_ms=best.latency_ms,
             exchange_ms=min(best.latency_ms, best.exchange_ms) + costs.transfer_ms,
             exchange_mb=costs.exchange_mb,
-            may_idle=float(may_idle),
+            may_idle=float(may_idle and not self._tally.is_limited_by_data()),
             total_steps=total_steps,
         )
 

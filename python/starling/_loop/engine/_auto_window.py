@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from starling._gpu import _device
 from starling._loop.engine._auto_choice import compression_ms_of
+from starling._loop.engine._auto_reading import StepTally
 from starling._loop.engine._auto_schedule import AutoSchedule
 from starling._loop.engine._session import Session
 
@@ -32,6 +33,7 @@ class WindowTimes(NamedTuple):
     latency_ms: float
     exchange_ms: float
     exchange_mb: float
+    is_limited_by_data: bool
 
 
 @dataclasses.dataclass
@@ -69,8 +71,7 @@ class TimingWindow:
         self._steps = 0
         self._turns = 0
         self._work_at_turns = collections.deque([_totals.work_seconds], maxlen=_MOST_KEPT_TURNS)
-        self._trained_steps = 0
-        self._training_seconds = 0.0
+        self._tally = StepTally()
 
     def note_pause(self, evaluates: bool) -> None:
         self._has_paused = True
@@ -120,11 +121,12 @@ class TimingWindow:
     def _add_step(self, seconds: float, has_trained: bool) -> None:
         self._steps += 1
         if self._had_paused or not self._has_paused:  # What happens in every step belongs to it.
-            self._training_seconds += seconds
-            self._trained_steps += has_trained
-            if self._trained_steps:
-                self._step_seconds = self._training_seconds / self._trained_steps
-        elif self._has_evaluated:
+            self._tally.add(seconds, has_trained)
+            if self._tally.trained_steps:
+                self._step_seconds = self._tally.seconds_per_trained_step()
+            return
+        self._tally.skip()
+        if self._has_evaluated:
             self._evaluating_steps.append(seconds - has_trained * self._step_seconds)
 
     def evaluation_ms(self) -> float:
@@ -135,7 +137,7 @@ class TimingWindow:
         return (
             time.perf_counter() - self._begin >= _SHORTEST_SECONDS
             and self._steps >= max(_FEWEST_STEPS, interval)
-            and self._trained_steps >= _FEWEST_TRAINED_STEPS
+            and self._tally.trained_steps >= _FEWEST_TRAINED_STEPS
             and self._turns >= _FEWEST_TURNS
         )
 
@@ -161,6 +163,7 @@ class TimingWindow:
             latency_ms=latency_ms,
             exchange_ms=latency_ms + turns * (turn_ms - latency_ms),
             exchange_mb=(_totals.bytes_sent - self._earlier_totals.bytes_sent) / 1e6 / intervals,
+            is_limited_by_data=self._tally.is_limited_by_data(),
         )
 
     def _mean_turn_ms(self) -> tuple[float, float]:
