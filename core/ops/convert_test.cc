@@ -271,6 +271,8 @@ TEST(WeightedSumOfTypesTest, ComputesInTheWiderTypeAndRoundsOnce) {
   ExpectSumOfTypes<float>(kBF16, {kBF16, kBF16, kBF16});
   ExpectSumOfTypes<float>(kF16, {kF16, kF16});
   ExpectSumOfTypes<float>(kF16, {kF32, kBF16});
+  ExpectSumOfTypes<float>(kF32, {kF32, kBF16});
+  ExpectSumOfTypes<float>(kBF16, {kF32});
   ExpectSumOfTypes<double>(kF64, {kF64, kF32, kBF16, kF16});
 }
 

@@ -88,8 +88,32 @@ void WeightedSumOf(absl::Span<const Source> sources, Buffer out) {
   });
 }
 
+// Error feedback with a bfloat16 residual takes the next two sums in every turn. With fixed types,
+// their loops have no branches.
+void AddBfloat16Of(Source wide, Source narrow, Buffer out) {
+  const auto* const halves = static_cast<const uint16_t*>(narrow.values.data);
+  ForEachGroupOf<float>(out.count, [=](auto use, int64_t i) HWY_ATTR {
+    using V = typename decltype(use)::type;
+    const V first = V(wide.weight) * Load<V>(wide.values, i);
+    Store(first + V(narrow.weight) * LoadHalf<DType::kBF16, V>(halves + i), out, i);
+  });
+}
+
+void ScaleToBfloat16Of(Source wide, Buffer out) {
+  ForEachGroupOf<float>(out.count, [=](auto use, int64_t i) HWY_ATTR {
+    using V = typename decltype(use)::type;
+    StoreNarrowed<DType::kBF16>(V(wide.weight) * Load<V>(wide.values, i), out, i);
+  });
+}
+
 // A weighted sum whose sources and result may each have a type of their own.
 void WeightedSumOfTypes(absl::Span<const Source> sources, Buffer out) {
+  if (sources[0].values.type == DType::kF32) {
+    if (sources.size() == 1 && out.type == DType::kBF16) return ScaleToBfloat16Of(sources[0], out);
+    if (sources.size() == 2 && sources[1].values.type == DType::kBF16 && out.type == DType::kF32) {
+      return AddBfloat16Of(sources[0], sources[1], out);
+    }
+  }
   const auto body = [=](auto use, int64_t i) HWY_ATTR {
     using V = typename decltype(use)::type;
     StoreAny(MixAny<V>(sources, i), out, i);
