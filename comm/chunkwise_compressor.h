@@ -24,6 +24,10 @@ class ChunkwiseCompressor {
   virtual int64_t chunk() const = 0;
   virtual int64_t ChunkBytes(int64_t count, DType type) const = 0;
 
+  // Whether a message is stretched to carry all of its chunk's direction, so that error feedback
+  // need not make up for lost progress.
+  virtual bool stretches() const { return false; }
+
   // Writes the message of `values`, and subtracts from them what it decodes to. `scratch` is as
   // long as they are.
   virtual void EncodeAndSubtract(Buffer values, Buffer scratch, uint8_t* message,

@@ -179,6 +179,9 @@ struct AlgorithmFacts {
   // If mixing is not meant to keep the workers' mean, as with a median or a server's optimizer, set
   // false. Its contraction factor is then not measured.
   bool keeps_average = true;
+
+  // If its messages under SGD should not lag behind the progress, set this. one_bit then stretches.
+  bool stretches_messages_of_sgd = false;
 };
 
 // Lets a worker that is about to join follow a run whose shared state changes in outer steps alone.

@@ -35,6 +35,9 @@ struct UpdateArgs {
   // Set for the own gradient of a worker that is not sampled. The engine then only mixes, and no
   // optimizer sees the update.
   bool idle = false;
+
+  // A factor on weight decay that is decoupled, which means that it shrinks x itself.
+  double decay_scale = 1;
 };
 
 class Optimizer {

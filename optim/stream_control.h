@@ -28,6 +28,10 @@ class StreamControl : public OverlapControl {
   // Before Start, it gives the type in which the model stores each tensor, by TensorInfo::number.
   virtual void SetStoredTypes(std::vector<DType> types) = 0;
 
+  // Before Start, it says that most weights are in embedding tables, of which a step moves few
+  // rows.
+  virtual void SetMostlyEmbeddings() {}
+
   // Says that the script changes the weights between steps, as pruning and clamping do. Only an
   // algorithm that may scale the workers' progress up needs to know.
   virtual void SetWeightsAreEdited() = 0;
@@ -45,6 +49,10 @@ class StreamControl : public OverlapControl {
   // copies it there after each turn.
   virtual double lr_scale() const = 0;
   virtual void SetLrScale(double scale) = 0;
+
+  // The same for the factor on decoupled weight decay (UpdateArgs::decay_scale).
+  virtual double decay_scale() const { return 1; }
+  virtual void SetDecayScale(double /*scale*/) {}
 
   // Returns the elements of which the turn in `step` needs the row squares (row_squares.h), if any.
   // Unless SetRowSquares gives them before that step ends, they come from the worker's optimizer.

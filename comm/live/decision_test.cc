@@ -143,7 +143,8 @@ TEST_F(DecisionTest, ASiteThatDiffersIsRefused) {
 
 // The term "the model" stands for the method: "a" is the earlier recipe, and "b" the default.
 std::string KnownRecipes(bool may_change) {
-  return absl::StrCat("recipes { term: 'the model' may_change: ", may_change ? "true" : "false",
+  return absl::StrCat("recipes { term: 'the model' ",
+                      may_change ? "adoptable: ['earlier', 'default']" : "adoptable: 'default'",
                       " recipe { name: 'earlier' digest: 'a' }"
                       " recipe { name: 'default' digest: 'b' } }");
 }
@@ -170,6 +171,15 @@ TEST_F(DecisionTest, NobodyAdoptsTheRecipeOfMembersThatAnsweredAnotherJob) {
   Report(3, KnownRecipes(/*may_change=*/true), "j", "b");
   Report(4, "");
   EXPECT_TRUE(After(0).value().recipe().empty());
+}
+
+TEST_F(DecisionTest, AJoinerWhoseScriptRulesOutTheRunsRecipeHearsTheOption) {
+  Alarm("by: 3 job: 'j3' applies: true");
+  ReportMembers();
+  Report(3, KnownRecipes(/*may_change=*/false), "j", "b");
+  const live::Entry entry = After(0).value();
+  EXPECT_TRUE(entry.recipe().empty());
+  EXPECT_THAT(entry.refusal().at("j3"), HasSubstr(R"(Give site 3 set={"recipe": "earlier"})"));
 }
 
 TEST_F(DecisionTest, AJoinerThatIsAheadKeepsItsRecipe) {
@@ -201,8 +211,8 @@ TEST_F(DecisionTest, ARefusalForTheRecipeNamesBothVersionsAndTheOption) {
   const live::Entry entry = After(0).value();
   const std::string& refusal = entry.refusal().at("j3");
   EXPECT_THAT(refusal, HasSubstr("Site 3 has version 0.5.0 of Starling, and site 0 has 0.7.0"));
-  EXPECT_THAT(refusal, HasSubstr(R"(Give site 3 set={"recipe": "default"}, or begin a new run )"
-                                 R"(with set={"recipe": "earlier"})"));
+  EXPECT_THAT(refusal, HasSubstr("Upgrade site 3, or begin a new run in which the sites of "
+                                 R"(version 0.7.0 have set={"recipe": "earlier"})"));
   EXPECT_THAT(entry.news(), ElementsAre(refusal));
 }
 

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "comm/live/properties.h"
@@ -32,9 +33,10 @@ std::string RecipeToAdopt(const live::Report& applicant, const live::Report& of_
   const live::Recipes& known = applicant.recipes();
   // A site that is ahead must keep its state, which fits only its own recipe.
   const int64_t reached = of_reference.is_member() ? of_reference.made() : of_reference.step();
-  if (!known.may_change() || applicant.step() > reached) return "";
+  if (applicant.step() > reached) return "";
   const std::string recipe = RecipeOf(of_reference, known);
-  return recipe == RecipeOf(applicant, known) ? "" : recipe;
+  const bool is_open = absl::c_linear_search(known.adoptable(), recipe);
+  return is_open && recipe != RecipeOf(applicant, known) ? recipe : "";
 }
 
 std::string ExplainRefusal(const std::string& refusal, int site, const live::Report& report,
@@ -48,11 +50,18 @@ std::string ExplainRefusal(const std::string& refusal, int site, const live::Rep
   const std::string recipe = RecipeOf(report, known);
   const std::string other_recipe = RecipeOf(of_reference, known);
   if (!recipe.empty() && !other_recipe.empty() && recipe != other_recipe) {
+    // A release that lists no recipes lacks the later ones, or means others by their names.
+    const std::string remedy =
+        report.has_recipes()
+            ? absl::StrCat(
+                  "Give site ", site, " ", OptionForRecipe(other_recipe),
+                  ", or begin a new run in which all sites have one version and one recipe")
+            : absl::StrCat("Upgrade site ", site,
+                           ", or begin a new run in which the sites of version ", other_version,
+                           " have ", OptionForRecipe(recipe));
     return absl::StrCat("site ", site, " and site ", reference,
                         R"( differ in the recipe of method="auto" ()", recipe, " against ",
-                        other_recipe, "). ", versions, ". Give site ", site, " ",
-                        OptionForRecipe(other_recipe), ", or begin a new run with ",
-                        OptionForRecipe(recipe), ". That option needs version 0.6.0 or later");
+                        other_recipe, "). ", versions, ". ", remedy);
   }
   if (version == other_version) return refusal;
   return absl::StrCat(refusal, ". ", versions,

@@ -123,6 +123,7 @@ starling_library(
         "//core:layout",
         "//core:status",
         "//core/config:problem",
+        "//core/config:text",
         "//experiments/plan/faults",
         "//experiments/plan/faults:conditions",
         "//experiments/plan/pipeline:stages",

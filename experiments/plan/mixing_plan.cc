@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/time.h"
+#include "core/config/text.h"
 #include "core/status.h"
 #include "experiments/plan/check_experiment.h"
 #include "experiments/plan/faults/conditions.h"
@@ -59,10 +60,24 @@ absl::Status PlanExchanges(const Experiment& config, const TextLocations& locati
     RETURN_IF_ERROR(ProblemsStatus(problems, locations));
   }
   if (config.mixing().has_compressor()) {
+    plan->compressor_config = config.mixing().compressor();
     ASSIGN_OR_RETURN(plan->compressor, WithField(locations, "mixing.compressor",
                                                  Registry<Compressor>::Global().Create(
                                                      config.mixing().compressor(), {})));
   }
+  return absl::OkStatus();
+}
+
+absl::Status AdaptToSgd(MixingPlan* plan) {
+  if (!plan->facts.stretches_messages_of_sgd || plan->compressor_config.name() != "one_bit") {
+    return absl::OkStatus();
+  }
+  Mixing mixing = plan->config.mixing();
+  std::vector<std::string> notes;
+  RETURN_IF_ERROR(SetField(&mixing, "compressor.config.stretch=true", &notes));
+  ASSIGN_OR_RETURN(plan->compressor, Registry<Compressor>::Global().Create(mixing.compressor(), {}));
+  plan->compressor_config = mixing.compressor();
+  plan->stretches_messages = true;
   return absl::OkStatus();
 }
 

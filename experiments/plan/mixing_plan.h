@@ -37,6 +37,8 @@ struct MixingPlan {
   AlgorithmFacts facts;
   std::unique_ptr<Topology> topology;            // null if the algorithm takes none
   std::unique_ptr<const Compressor> compressor;  // null if messages carry whole vectors
+  PluginRef compressor_config;                   // the config's, unless AdaptToSgd has changed it
+  bool stretches_messages = false;               // whether it has
 
   // From PlanSteps.
   int64_t steps = 0;      // of the whole run
@@ -63,6 +65,10 @@ struct MixingPlan {
   std::vector<int64_t> examples;
   absl::Status second_gradient;
 };
+
+// Gives a plan from PlanExchanges the compressor that its algorithm wants if the inner optimizer is
+// SGD. Messages keep their format, so the config stays as it is, and other workers need not follow.
+absl::Status AdaptToSgd(MixingPlan* plan);
 
 // The two halves of planning, which are apart because a run's length may follow from its data.
 // `config` has all defaults filled in, `length` is what the schedule is made for, and `lr` is the

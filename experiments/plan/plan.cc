@@ -393,6 +393,7 @@ absl::StatusOr<std::unique_ptr<Plan>> MakePlan(const Experiment& config,
                                                std::shared_ptr<const Dataset> dataset) {
   auto plan = std::make_unique<Plan>();
   RETURN_IF_ERROR(PlanExchanges(config, locations, plan.get()));
+  if (UsesSgd(config)) RETURN_IF_ERROR(AdaptToSgd(plan.get()));
   const Train& train = config.train();
   const int replicas = ReplicasOf(config);
   plan->dataset = std::move(dataset);

@@ -64,7 +64,7 @@ void FusedOptimizer::RunNamedRules(const UpdateArgs& args, RunsNamedRules* devic
     std::vector<Buffer> buffers = {args.x.Slice(from - args.offset, count),
                                    args.gradient.Slice(from - args.offset, count)};
     for (const Arena& arena : state_) buffers.push_back(arena.buffer().Slice(from, count));
-    device->RunRule(*RuleOf(args.lr * segment.lr_factor, segment.weight_decay), buffers);
+    device->RunRule(*RuleOf(args.lr * segment.lr_factor, WeightDecayOf(segment, args)), buffers);
   }
   if (args.copy_to.count > 0) ops::Convert(args.x, args.copy_to);
 }
@@ -92,7 +92,7 @@ absl::Status FusedOptimizer::Update(const UpdateArgs& args) {
     const int64_t from = std::max(begin, s->range.offset);
     const int64_t to = std::min(end, s->range.offset + s->range.count);
     pass.range = {from - begin, to - from};
-    RunPass(pass, args.lr * s->lr_factor, s->weight_decay);
+    RunPass(pass, args.lr * s->lr_factor, WeightDecayOf(*s, args));
   }
   return absl::OkStatus();
 }

@@ -82,11 +82,17 @@ class FusedOptimizer : public Optimizer {
   // Runs the rule over `pass`, whose states are in the order of `state_names`.
   virtual void RunPass(const ops::FusedPass& pass, double lr, double weight_decay) = 0;
 
+  // Returns whether RunPass shrinks x by its weight decay, and does not add that to the gradient.
+  virtual bool decouples_decay() const { return false; }
+
   // Returns what RunPass does, if python/starling/_gpu/_update_rules.py has it too.
   virtual std::optional<NamedRule> RuleOf(double /*lr*/, double /*weight_decay*/) const {
     return std::nullopt;
   }
 
+  double WeightDecayOf(const Segment& segment, const UpdateArgs& args) const {
+    return decouples_decay() ? args.decay_scale * segment.weight_decay : segment.weight_decay;
+  }
   void RunNamedRules(const UpdateArgs& args, RunsNamedRules* device) const;
 
   const Settings settings_;

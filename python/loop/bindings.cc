@@ -106,6 +106,7 @@ std::shared_ptr<LoopPlan> MakePlan(const py::kwargs& given) {
   request.narrow_vectors = given["narrow_vectors"].cast<bool>();
   request.tunes_interval = given["tunes_interval"].cast<bool>();
   request.keeps_all_errors = given["keeps_all_errors"].cast<bool>();
+  request.has_mostly_embeddings = given["has_mostly_embeddings"].cast<bool>();
   for (const std::string& name : given["half_types"].cast<std::vector<std::string>>()) {
     const DType half = name == "F16" ? DType::kF16 : DType::kBF16;
     request.stored_types.push_back(name.empty() ? method.dtype : half);
@@ -203,8 +204,10 @@ std::unique_ptr<LoopWorker> StartWorker(const std::shared_ptr<LoopPlan>& plan, i
                                         uintptr_t x, uintptr_t g, py::handle transport,
                                         py::handle inner_step, py::handle sum_over_shards,
                                         py::handle replicas) {
-  const auto inner = [inner_step](int64_t offset, Buffer values, Buffer gradient, double lr_scale) {
-    return InPython([&] { inner_step(offset, ToPython(values), ToPython(gradient), lr_scale); });
+  const auto inner = [inner_step](int64_t offset, Buffer values, Buffer gradient, double lr_scale,
+                                  double decay_scale) {
+    return InPython(
+        [&] { inner_step(offset, ToPython(values), ToPython(gradient), lr_scale, decay_scale); });
   };
   LoopWorker::Peers peers;
   peers.replicas = ReplicasOf(*plan, replicas);
@@ -275,6 +278,8 @@ STARLING_BINDINGS(module) {
       .def("set_weights_are_edited", &StreamControl::SetWeightsAreEdited)
       .def("lr_scale", &StreamControl::lr_scale)
       .def("set_lr_scale", &StreamControl::SetLrScale)
+      .def("decay_scale", &StreamControl::decay_scale)
+      .def("set_decay_scale", &StreamControl::SetDecayScale)
       .def("set_report", &StreamControl::SetReport)
       .def("reports", &StreamControl::reports)
       .def("grade_distance",

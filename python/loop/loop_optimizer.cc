@@ -33,7 +33,14 @@ void LoopOptimizer::CountStep() {
 }
 
 absl::Status LoopOptimizer::Update(const UpdateArgs& args) {
-  return plan_.defers_update ? absl::OkStatus() : Apply(args);
+  if (plan_.defers_update) return absl::OkStatus();
+  if (!joins_updates_) return Apply(args);
+  if (args.offset != plan_.layout.buckets.back().offset) return absl::OkStatus();
+  UpdateArgs whole = args;
+  whole.offset = 0;
+  whole.x = x_;
+  whole.gradient = g_;
+  return Apply(whole);
 }
 
 // An algorithm may scale the rate that it is told, as qg_dsgdm does.
@@ -48,7 +55,7 @@ absl::Status LoopOptimizer::ApplyInner(const UpdateArgs& args) {
         "the algorithm changes the learning rate, which it cannot do to a torch optimizer");
   }
   if (!args.mix.empty()) ops::WeightedSum(args.mix, args.x);
-  RETURN_IF_ERROR(inner_(args.offset, args.x, args.gradient, LrScaleOf(args)));
+  RETURN_IF_ERROR(inner_(args.offset, args.x, args.gradient, LrScaleOf(args), args.decay_scale));
   if (args.copy_to.count > 0) ops::Convert(args.x, args.copy_to);
   return absl::OkStatus();
 }
@@ -70,8 +77,9 @@ absl::Status LoopOptimizer::Apply(const UpdateArgs& args) {
     mix_.clear();
     for (const Source& source : args.mix) mix_.push_back({source.weight, cut(source.values)});
     const double lr = run->group == plan_.reference ? args.lr : factor * lrs_[run->group];
-    RETURN_IF_ERROR(
-        own_->Update({from, cut(args.x), cut(args.gradient), mix_, cut(args.copy_to), lr}));
+    UpdateArgs part{from, cut(args.x), cut(args.gradient), mix_, cut(args.copy_to), lr};
+    part.decay_scale = args.decay_scale;
+    RETURN_IF_ERROR(own_->Update(part));
   }
   return absl::OkStatus();
 }

@@ -18,16 +18,22 @@
 namespace starling {
 
 // Has the torch optimizer update `x`, a range of whole tensors that begins at `offset`, with its
-// learning rates multiplied by `lr_scale`.
-using InnerStep =
-    std::function<absl::Status(int64_t offset, Buffer x, Buffer gradient, double lr_scale)>;
+// learning rates multiplied by `lr_scale`, and decoupled weight decay by `decay_scale`.
+using InnerStep = std::function<absl::Status(int64_t offset, Buffer x, Buffer gradient,
+                                             double lr_scale, double decay_scale)>;
 
 // An Optimizer that delegates to the user's torch optimizer or to a built-in one.
 class LoopOptimizer final : public Optimizer {
  public:
-  // `own` is the config's optimizer, and `inner` replaces it if the plan says so.
-  LoopOptimizer(const LoopPlan* plan, std::unique_ptr<Optimizer> own, InnerStep inner)
-      : plan_(*plan), own_(std::move(own)), inner_(std::move(inner)) {}
+  // `own` is the config's optimizer, and `inner` replaces it if the plan says so. `x` and `g`
+  // are the whole model's.
+  LoopOptimizer(const LoopPlan* plan, std::unique_ptr<Optimizer> own, InnerStep inner, Buffer x,
+                Buffer g)
+      : plan_(*plan), own_(std::move(own)), inner_(std::move(inner)), x_(x), g_(g) {}
+
+  // Makes the last bucket's update that of the whole model, and the others' nothing. Each call of
+  // a torch optimizer has a high fixed cost.
+  void set_joins_updates(bool joins) { joins_updates_ = joins; }
 
   void set_lrs(std::vector<double> by_group) { lrs_ = std::move(by_group); }
 
@@ -60,6 +66,9 @@ class LoopOptimizer final : public Optimizer {
   const LoopPlan& plan_;
   const std::unique_ptr<Optimizer> own_;
   const InnerStep inner_;
+  const Buffer x_;
+  const Buffer g_;
+  bool joins_updates_ = false;
   std::vector<double> lrs_;
   std::vector<Run> runs_;
   std::vector<Source> mix_;  // scratch

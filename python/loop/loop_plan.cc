@@ -192,6 +192,8 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
   plan->offload = request.offload.value_or(plan->members.has_value());
   plan->encodes_on_gpu = !request.deterministic;
   RETURN_IF_ERROR(PlanExchanges(config, method.locations, plan));
+  // No stretch would let one message carry the sparse progress of embedding tables.
+  if (plan->inner_is_sgd && !request.has_mostly_embeddings) RETURN_IF_ERROR(AdaptToSgd(plan));
   ASSIGN_OR_RETURN(const auto optimizer,
                    MakePlugin<Optimizer>(config.optimizer(), {}, method.locations));
   std::vector<Problem> problems;
@@ -214,7 +216,7 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
       request.may_defer && plan->replicated && config.train().grad_clip_norm() == 0;
   plan->may_send_x = request.may_send_x;
   if (plan->on_gpu && plan->compressor != nullptr) {
-    plan->kernels = TorchKernelsOf(config.mixing().compressor());
+    plan->kernels = TorchKernelsOf(plan->compressor_config);
     if (plan->kernels == nullptr) {
       plan->notes.emplace_back(
           "mixing.compressor is not built in, so it runs on the CPU, and each exchange copies the "
@@ -223,7 +225,9 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
   }
   if (!plan->members) plan->subgroups = SubgroupsOf(plan->topology.get());
   RETURN_IF_ERROR(Classify(plan));
-  plan->keeps_all_errors = request.keeps_all_errors;
+  plan->keeps_all_errors = request.keeps_all_errors && !plan->stretches_messages;
+  plan->has_mostly_embeddings = request.has_mostly_embeddings;
+  plan->may_join_updates = plan->has_inner && plan->has_outer_step && request.may_defer;
   plan->stored_types = request.stored_types;
   plan->tunes_interval = request.tunes_interval && plan->has_overlap_control && !plan->sync_seconds;
   const DType narrow = config.mixing().precision() == Mixing::F16 ? DType::kF16 : DType::kBF16;

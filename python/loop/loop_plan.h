@@ -43,6 +43,7 @@ struct LoopRequest {
   bool inner_is_sgd = false;      // The torch optimizer, if any, is SGD.
   bool tunes_interval = false;    // The loop chooses the interval, as under method="auto".
   bool keeps_all_errors = false;  // Error feedback forgets nothing, whatever mixing.memory says.
+  bool has_mostly_embeddings = false;  // as in StreamControl
 
   std::vector<DType> stored_types;  // by tensor, in the model; may be empty without 16-bit ones
 };
@@ -69,6 +70,10 @@ struct LoopPlan : MixingPlan {
   // A step of the engine only averages the gradient, and the update is a call of its own.
   bool defers_update = false;
 
+  // The buckets' updates by a torch optimizer may wait for the last one, in a step in which nothing
+  // is sent before that.
+  bool may_join_updates = false;
+
   // The subgroups that all-reduce and deserve a process group of their own.
   std::vector<std::vector<int>> subgroups;
 
@@ -86,6 +91,7 @@ struct LoopPlan : MixingPlan {
   int64_t fragments = 1;
   bool may_scale_progress = false;
   bool keeps_all_errors = false;
+  bool has_mostly_embeddings = false;
   std::vector<DType> stored_types;
 };
 

@@ -69,6 +69,7 @@ absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(
   if (worker->stream_control_ != nullptr) {
     worker->stream_control_->SetStoredTypes(plan->stored_types);
     if (members != nullptr && plan->on_gpu) worker->stream_control_->SetSendsFromHost();
+    if (plan->has_mostly_embeddings) worker->stream_control_->SetMostlyEmbeddings();
     if (plan->keeps_all_errors) parts.worker.mixing.memory = 1;
   }
   parts.worker.sum_over_shards = std::move(peers.sum_over_shards);
@@ -92,8 +93,8 @@ absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(
   worker->x_ = parts.x;
   worker->g_ = parts.g;
   if (is_local) MakeVirtual(&parts);
-  auto optimizer =
-      std::make_unique<LoopOptimizer>(plan.get(), std::move(parts.optimizer), std::move(inner));
+  auto optimizer = std::make_unique<LoopOptimizer>(plan.get(), std::move(parts.optimizer),
+                                                   std::move(inner), worker->x_, worker->g_);
   optimizer->set_lrs(plan->lrs);
   worker->optimizer_ = optimizer.get();
   parts.optimizer = std::move(optimizer);
@@ -178,6 +179,8 @@ absl::Status LoopWorker::BeginStep() {
     info.round = steps_ / (interval_ > 0 ? interval_ : plan_->config.mixing().every_steps());
   }
   mixes_ = info.mixes;
+  const bool sends_by_bucket = mixes_ && !plan_->has_overlap_control;
+  optimizer_->set_joins_updates(plan_->may_join_updates && !sends_by_bucket);
   return engine_->BeginStep(info);
 }
 
@@ -192,8 +195,12 @@ absl::Status LoopWorker::EndStep() {
 
 absl::Status LoopWorker::DeferredUpdate() {
   ++steps_;
-  const double lr_scale = stream_control_ == nullptr ? 1 : stream_control_->lr_scale();
-  return optimizer_->Apply({0, x_, g_, {}, {}, lr_scale * lr_});
+  UpdateArgs update{0, x_, g_, {}, {}, lr_};
+  if (stream_control_ != nullptr) {
+    update.lr *= stream_control_->lr_scale();
+    update.decay_scale = stream_control_->decay_scale();
+  }
+  return optimizer_->Apply(update);
 }
 
 absl::Status LoopWorker::LocalStep() {

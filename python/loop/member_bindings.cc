@@ -146,11 +146,12 @@ void SetProperties(MembershipAgent& agent, py::handle list) {
 
 // Takes a Recipes of starling/_comm/_terms.py.
 live::Recipes RecipesFrom(py::handle given) {
-  using Fields = std::tuple<std::map<std::string, std::string>, bool, std::string>;
-  const auto [digests, may_change, term] = given.cast<Fields>();
+  using Fields =
+      std::tuple<std::map<std::string, std::string>, std::vector<std::string>, std::string>;
+  const auto [digests, adoptable, term] = given.cast<Fields>();
   live::Recipes recipes;
   recipes.set_term(term);
-  recipes.set_may_change(may_change);
+  recipes.mutable_adoptable()->Add(adoptable.begin(), adoptable.end());
   for (const auto& [name, digest] : digests) {
     live::Recipes::Recipe& recipe = *recipes.add_recipe();
     recipe.set_name(name);

@@ -105,7 +105,8 @@ class CompressorsTest(unittest.TestCase):
         for values in torch.randn, with_ties, with_overflows:
             for compressor in bitwise:
                 self.compare(compressor, torch.float32, values, 0)
-            for compressor in plugin("sign"), plugin("bins"), plugin("one_bit", chunk=52):
+            one_bit = plugin("one_bit", chunk=52), plugin("one_bit", chunk=52, stretch=True)
+            for compressor in plugin("sign"), plugin("bins"), *one_bit:
                 self.compare(compressor, torch.float32, values, 1e-6)
         self.compare(
             plugin("dct", of=plugin("top_k", fraction=0.1)), torch.float32, torch.randn, 1e-5

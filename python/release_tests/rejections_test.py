@@ -90,6 +90,33 @@ class SpikeTest(unittest.TestCase):
         self.assertEqual(run.rejections(), [0, 0])
 
 
+class BrokenWorkerTest(unittest.TestCase):
+    @staticmethod
+    def from_step_20(scale, optimizer=SGD):
+        run = Regression(optimizer)
+        list(run.steps(lambda step: scale if step >= 20 and dist.get_rank() == 1 else 1, 200))
+        return run
+
+    @on(2)
+    def test_it_stays_out_and_the_end_names_its_share_and_the_option(self):
+        for optimizer, scale in (SGD, math.nan), (SGD, 100), (ADAM, 1e4):
+            with apis.told('"algorithm.config.spike_factor": 0'):
+                run = self.from_step_20(scale, optimizer)
+            self.assertEqual(run.rejections()[0], 0)
+            self.assertGreater(run.rejections()[1], 40, scale)
+            self.assertLess(run.final_loss(), 0.05, scale)
+
+    @on(2)
+    def test_one_spike_in_many_turns_needs_no_word_at_the_end(self):
+        with warnings.catch_warnings(record=True) as caught:
+            warnings.simplefilter("always")
+            run = Regression()
+            list(run.steps(lambda step: 30 if (step, dist.get_rank()) == (23, 1) else 1, 200))
+            run.model.average()
+        self.assertEqual(run.rejections(), [0, 1])
+        self.assertFalse([one for one in caught if "have discarded" in str(one.message)])
+
+
 class AverageTest(unittest.TestCase):
     @on(2)
     def test_after_a_bad_last_batch_it_is_the_healthy_workers_model(self):

@@ -6,6 +6,7 @@ import itertools
 import math
 import unittest
 import warnings
+from typing import NamedTuple
 from unittest import mock
 
 import apis
@@ -33,6 +34,7 @@ METHOD = {  # the recipe without compression
             "scale_inner_lr": True,
             "outer_momentum": 0.6,
             "row_weights": True,
+            "revision": 2,
         },
     },
 }
@@ -67,16 +69,38 @@ def fit(model, optimizer, steps, after=lambda: None):
     return model
 
 
-def one_bit(values):
-    is_below = values < values.mean()
-    return torch.where(is_below, values[is_below].mean(), values[~is_below].mean())
+def one_bit(values, stretches):
+    centred = values - values.mean()
+    is_below = centred < 0
+    means = torch.where(is_below, centred[is_below].mean(), centred[~is_below].mean())
+    stretch = min(centred.dot(centred) / means.dot(means), 1.9) if stretches else 1
+    return values.mean() + stretch * means
 
 
-def in_plain_torch(make_optimizer, steps, interval, lr_scale, own_share, momentum):
+class Factors(NamedTuple):
+    """Those of optim/algorithms/diloco/README.md."""
+
+    first_lr: float  # until the first turn
+    lr: float
+    own_share: float
+    momentum: float
+    stretches: bool = False
+    keeps_decay: bool = False
+
+
+def in_plain_torch(make_optimizer, steps, interval, factors):
     model = matrix(columns=1024)
     optimizer = make_optimizer(model)
-    lr = optimizer.param_groups[0]["lr"]
-    optimizer.param_groups[0]["lr"] = lr * lr_scale[0]
+    (group,) = optimizer.param_groups
+    lr, decay = group["lr"], group["weight_decay"]
+    own_share, momentum = factors.own_share, factors.momentum
+
+    def scale_rate(scale):
+        group["lr"] = lr * scale
+        if factors.keeps_decay:
+            group["weight_decay"] = decay * (1 - momentum) / scale
+
+    scale_rate(factors.first_lr)
     x = model.weight.data
     anchor, start = x.clone(), x.clone()
     errors, velocity = torch.zeros_like(x), torch.zeros_like(x)
@@ -88,16 +112,16 @@ def in_plain_torch(make_optimizer, steps, interval, lr_scale, own_share, momentu
         first, stop = ((step % interval + one) * turns // interval * 16 // turns for one in (0, 1))
         if first == stop:
             continue
-        optimizer.param_groups[0]["lr"] = lr * lr_scale[1]
+        scale_rate(factors.lr)
         x[in_flight] += anchor[in_flight] - start[in_flight]
         start[in_flight] = anchor[in_flight]
         rows = in_flight = list(range(first, stop))
         progress = start[rows] - x[rows]
         x[rows] = start[rows] = anchor[rows] - own_share * progress
         undoes = torch.cosine_similarity(progress.flatten(), velocity[rows].flatten(), 0) < -1 / 3
-        errors[rows] *= 0 if undoes and momentum else 0.9
+        errors[rows] *= 0 if undoes and momentum else 0.9 ** (4 if factors.stretches else 1)
         errors[rows] += weights[rows, None] * progress
-        message = torch.stack([one_bit(row) for row in errors[rows]])
+        message = torch.stack([one_bit(row, factors.stretches) for row in errors[rows]])
         errors[rows] -= message
         message = mean(message)
         velocity[rows] = momentum * velocity[rows] + message
@@ -113,22 +137,26 @@ def in_plain_torch(make_optimizer, steps, interval, lr_scale, own_share, momentu
 class RuleTest(unittest.TestCase):
     @on(2)
     def test_it_equals_plain_pytorch_and_the_optimizer_shows_its_own_rate(self):
-        for api, (make_optimizer, interval, *factors) in zip(
+        for api, (recipe, make_optimizer, interval, factors) in zip(
             itertools.cycle(APIS),
             [
-                (adamw, 2, (1, 2**0.5), 1, 0),
-                (adamw, 32, (2**-0.6, 2**-0.6), 0.75, 0.5),
-                (sgd, 8, (0.5, 0.5), 0.6, 0.5),
+                ("slow_link", adamw, 2, Factors(1, 2**0.5, 1, 0, keeps_decay=True)),
+                ("slow_link", adamw, 32, Factors(2**-0.6, 2**-0.6, 0.75, 0.5, keeps_decay=True)),
+                ("slow_link", sgd, 2, Factors(1, 1, 0.75, 0, stretches=True)),
+                ("slow_link", sgd, 8, Factors(0.5, 0.5, 0.6, 0.5, stretches=True)),
+                ("slow_link_v1", adamw, 2, Factors(1, 2**0.5, 1, 0)),
+                ("slow_link_v1", adamw, 32, Factors(2**-0.6, 2**-0.6, 0.75, 0.5)),
+                ("slow_link_v1", sgd, 8, Factors(0.5, 0.5, 0.6, 0.5)),
             ],
         ):
             model = matrix(columns=1024)
             inner = make_optimizer(model)
             rate = inner.param_groups[0]["lr"]
-            loop = apis.wrap(api, model, inner, "slow_link", set=every(interval))
+            loop = apis.wrap(api, model, inner, recipe, set=every(interval))
             steps = 3 * interval + 9
             fit(*loop[:2], range(steps))
             self.assertEqual(inner.param_groups[0]["lr"], rate)
-            assert_same(model, in_plain_torch(make_optimizer, steps, interval, *factors), 1e-9)
+            assert_same(model, in_plain_torch(make_optimizer, steps, interval, factors), 1e-9)
 
     @on(2)
     def test_a_lab_has_no_vote_on_rows_that_its_data_hardly_concern(self):
@@ -349,6 +377,19 @@ class AutoTest(unittest.TestCase):
             self.assertEqual(resumed.api.history, loop.api.history)
             replay = self.auto({"faults": loop.api.history}, **options)
             assert_same(train(*replay[:2], range(20)), loop.model, 0)
+
+    @on(2)
+    def test_a_script_that_names_the_recipe_keeps_the_revision_of_its_checkpoint(self):
+        loop = apis.started("DataParallel", "slow_link_v1")
+        train(*loop[:2], range(11))
+        states = copy.deepcopy([part.state_dict() for part in loop[:2]])
+        train(*loop[:2], range(11, 20))
+        resumed = apis.started("DataParallel", "slow_link")
+        for part, state in zip(resumed[:2], states, strict=True):
+            part.load_state_dict(state)
+        assert_same(train(*resumed[:2], range(11, 20)), loop.model, 0)
+        fresh = apis.started("DataParallel", "slow_link")
+        self.assertFalse(flat(train(*fresh[:2], range(20))).equal(flat(loop.model)))
 
     @on(2)
     def test_settings_of_the_earlier_rule_keep_their_result(self):

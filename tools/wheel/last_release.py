@@ -34,9 +34,18 @@ LEFT_OUT: dict[str, list[str]] = {
     ],
 }
 _RECIPE = '{"recipe": "methods/low_bandwidth"}'
+_REVISION = '{"recipe": "methods/slow_link_v1"}'
 # For each release, replacements in its files, where a small one keeps a case out of LEFT_OUT.
 EDITS: dict[str, dict[str, dict[str, str]]] = {
     RELEASE: {
+        # The table must name every recipe.
+        "docs/combinations.md": {"`slow_link` and `low": "`slow_link`, `slow_link_v1` and `low"},
+        # These cases compare with revision 1 of the recipe, which the option must restore.
+        "python/release_tests/slow_link_test.py": {
+            'inner, "slow_link", set=every(interval))': (
+                f'inner, "slow_link", set=every(interval) | {_REVISION})'
+            ),
+        },
         # The option of docs/upgrade.md must restore a finished run that has only a count.
         "python/release_tests/first_step_test.py": {
             'with told("steps() goes on at step 9"):\n    ': "",
@@ -60,7 +69,9 @@ EDITS: dict[str, dict[str, dict[str, str]]] = {
         },
         # The table must name every recipe, and a starling.Algorithm trains on GPUs.
         "docs/combinations.md": {
-            "its recipe, `low_bandwidth`": "its recipes, `slow_link` and `low_bandwidth`",
+            "its recipe, `low_bandwidth`": (
+                "its recipes, `slow_link`, `slow_link_v1` and `low_bandwidth`"
+            ),
             "script) | yes | yes | no | no | no | no |": (
                 "script) | yes | yes | no | no | no | yes |"
             ),

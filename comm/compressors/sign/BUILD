@@ -30,6 +30,7 @@ plugin_library(
         "//comm/compressors:scratch",
         "//core:buffer",
         "//core:status",
+        "//core/ops",
         "//core/ops:vector",
     ],
 )

@@ -4,6 +4,10 @@
 // Unlike a scaled sign, this does not spread a few large entries over all the others, as in the
 // update of an embedding. A chunk's message is the upper mean, the lower mean, and a bit for each
 // entry, which is 1 below the mean. If an entry is not finite, both means are infinite.
+//
+// The means are a projection, so they carry only 2/pi of a Gaussian chunk's direction. Error
+// feedback sends the rest later, and that lag costs progress or stability. With `stretch`, the
+// two values move away from the chunk's mean until they carry all of its direction.
 #include <algorithm>
 #include <array>
 #include <bitset>
@@ -20,6 +24,7 @@
 #include "comm/compressors/scratch.h"
 #include "comm/compressors/sign/one_bit.pb.h"
 #include "comm/compressors/sign/sign_kernel.h"
+#include "core/ops/ops.h"
 #include "core/registry.h"
 #include "core/status.h"
 
@@ -32,10 +37,10 @@ class OneBit final : public Compressor, public ChunkwiseCompressor {
  public:
   static absl::StatusOr<std::unique_ptr<Compressor>> Create(const OneBitConfig& config,
                                                             const Context&) {
-    return std::make_unique<OneBit>(config.chunk());
+    return std::make_unique<OneBit>(config.chunk(), config.stretch());
   }
 
-  explicit OneBit(int64_t chunk) : chunk_(chunk) {}
+  OneBit(int64_t chunk, bool stretches) : chunk_(chunk), stretches_(stretches) {}
 
   int64_t Bytes(const TensorInfo& tensor, DType type) const override {
     const int64_t rest = tensor.count % chunk_;
@@ -46,11 +51,10 @@ class OneBit final : public Compressor, public ChunkwiseCompressor {
   void Encode(const TensorInfo&, Buffer values, const MessageStreams&,
               Buffer message) const override {
     const Scratch centred(std::min(chunk_, values.count), values.type);
-    const auto encode = values.type == DType::kF32 ? EncodeChunk<float> : EncodeChunk<double>;
     uint8_t* to = message.as<uint8_t>().data();
     for (int64_t begin = 0; begin < values.count; begin += chunk_) {
       const int64_t count = std::min(chunk_, values.count - begin);
-      encode(values.Slice(begin, count), centred.buffer().Slice(0, count), to, {}, {});
+      EncodeChunk(values.Slice(begin, count), centred.buffer().Slice(0, count), to, {}, {});
       to += ChunkBytes(count, values.type);
     }
   }
@@ -73,6 +77,7 @@ class OneBit final : public Compressor, public ChunkwiseCompressor {
   }
 
   int64_t chunk() const override { return chunk_; }
+  bool stretches() const override { return stretches_; }
 
   int64_t ChunkBytes(int64_t count, DType type) const override {
     return int64_t{2} * SizeOf(type) + PackedBytes(count, 1);
@@ -83,8 +88,7 @@ class OneBit final : public Compressor, public ChunkwiseCompressor {
                          UpcomingChunks upcoming) const override {
     const size_t first = (upcoming.size() + 1) / 3;
     const size_t second = (upcoming.size() + 2) / 3;
-    const auto encode = values.type == DType::kF32 ? EncodeChunk<float> : EncodeChunk<double>;
-    encode(values, scratch, message, upcoming.first(first), upcoming.subspan(first, second));
+    EncodeChunk(values, scratch, message, upcoming.first(first), upcoming.subspan(first, second));
     AddDecodedChunk(message, -1, values, upcoming.subspan(first + second));
   }
 
@@ -106,9 +110,25 @@ class OneBit final : public Compressor, public ChunkwiseCompressor {
     return static_cast<int64_t>(ones);
   }
 
+  // `carried` is the squared norm of what the means leave of `centred`.
+  double StretchOf(Buffer centred, double carried) const {
+    constexpr double kMostStretch = 1.9;  // From 2 on, the error would outgrow the chunk.
+    if (!stretches_ || !(carried > 0)) return 1;
+    return std::clamp(ops::Dot(centred, centred) / carried, 1.0, kMostStretch);
+  }
+
+  void EncodeChunk(Buffer values, Buffer centred, uint8_t* to, UpcomingChunks during_mean,
+                   UpcomingChunks during_signs) const {
+    if (values.type == DType::kF32) {
+      EncodeChunkAs<float>(values, centred, to, during_mean, during_signs);
+    } else {
+      EncodeChunkAs<double>(values, centred, to, during_mean, during_signs);
+    }
+  }
+
   template <typename T>
-  static void EncodeChunk(Buffer values, Buffer centred, uint8_t* to, UpcomingChunks during_mean,
-                          UpcomingChunks during_signs) {
+  void EncodeChunkAs(Buffer values, Buffer centred, uint8_t* to, UpcomingChunks during_mean,
+                     UpcomingChunks during_signs) const {
     std::array<T, 2> means;
     uint8_t* const bits = to + sizeof(means);
     const double mean = SubtractMean(values, centred, during_mean);
@@ -116,8 +136,11 @@ class OneBit final : public Compressor, public ChunkwiseCompressor {
     const double distances = TakeSigns(centred, bits, during_signs) / 2;
     const int64_t below = CountOnes(bits, PackedBytes(values.count, 1));
     const int64_t above = values.count - below;
-    means[0] = static_cast<T>(mean + distances / std::max(static_cast<double>(above), 1.0));
-    means[1] = static_cast<T>(mean - distances / std::max(static_cast<double>(below), 1.0));
+    const double up = distances / std::max(static_cast<double>(above), 1.0);
+    const double down = distances / std::max(static_cast<double>(below), 1.0);
+    const double stretch = StretchOf(centred, distances * (up + down));
+    means[0] = static_cast<T>(mean + stretch * up);
+    means[1] = static_cast<T>(mean - stretch * down);
     if (!std::isfinite(means[0]) || !std::isfinite(means[1])) {
       means.fill(std::numeric_limits<T>::infinity());
     }
@@ -136,6 +159,7 @@ class OneBit final : public Compressor, public ChunkwiseCompressor {
   }
 
   const int64_t chunk_;
+  const bool stretches_;
 };
 
 STARLING_REGISTER_PLUGIN(Compressor, OneBit, OneBitConfig,

@@ -36,7 +36,7 @@ TEST(SignTest, RefusesScalesThatNoSenderWrites) {
   EXPECT_EQ(answer(NAN), absl::StatusCode::kDataLoss);
 }
 
-// It is a projection, so its error is at most the vector itself.
+// It is a projection, times less than 2, so its error is at most the vector itself.
 double SquaredLength(const Vector& v) {
   double squares = 0;
   for (double x : v) squares += x * x;
@@ -45,6 +45,8 @@ double SquaredLength(const Vector& v) {
 
 INSTANTIATE_TEST_SUITE_P(OneBit, CompressorConformanceTest,
                          testing::Values(CompressorCase{"Default", "one_bit", "", SquaredLength},
+                                         CompressorCase{"Stretched", "one_bit", "stretch: true",
+                                                        SquaredLength},
                                          CompressorCase{"OddChunks", "one_bit", "chunk: 13",
                                                         SquaredLength}),
                          CompressorCaseName);
@@ -52,6 +54,14 @@ INSTANTIATE_TEST_SUITE_P(OneBit, CompressorConformanceTest,
 TEST(OneBitTest, SendsTheMeanOfEachSideOfEachChunk) {
   EXPECT_EQ(SentAndReceived("one_bit", "chunk: 8", {9, 0, 1, 2, 7, 1, 2, 0, 5, -2}),
             (Vector{8, 1, 1, 1, 8, 1, 1, 1, 5, -2}));
+}
+
+TEST(OneBitTest, StretchesUntilTheErrorIsOrthogonalToTheChunk) {
+  EXPECT_EQ(SentAndReceived("one_bit", "stretch: true", {13, 11, 9, 7}),
+            (Vector{12.5, 12.5, 7.5, 7.5}));
+  for (const Vector& exact : {Vector{3, 3, 3}, Vector{0, 0, -4, 0}}) {
+    EXPECT_EQ(SentAndReceived("one_bit", "stretch: true", exact), exact);
+  }
 }
 
 TEST(OneBitTest, KeepsALoneEntry) {

@@ -166,6 +166,9 @@ constexpr FieldChange kChanges[] = {
     {5, kAdded, "built_in.OverlappedDilocoConfig.row_weights", ""},
     {5, kAdded, "Sweep.task_axis", ""},
     {5, kAdded, "Train.gradient_norm_examples", ""},
+
+    {6, kAdded, "built_in.OneBitConfig.stretch", ""},
+    {6, kAdded, "built_in.OverlappedDilocoConfig.revision", ""},
 };
 
 }  // namespace

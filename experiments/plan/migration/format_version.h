@@ -8,7 +8,7 @@ namespace starling {
 // and the results: raise it when one of them changes, and enter the change in field_changes.cc or
 // corrections.cc. Formats 1 (release 4f9cbba) and 2 (09275f9) recorded no version, and are told
 // apart by what they hold.
-inline constexpr int kFormatVersion = 5;
+inline constexpr int kFormatVersion = 6;
 
 }  // namespace starling
 

@@ -17,6 +17,7 @@ plugin_library(
         "fragments.cc",
         "fragments.h",
         "growth_watch.h",
+        "leading_bits.h",
         "noloco.cc",
         "norm_weight.cc",
         "norm_weight.h",
@@ -31,6 +32,7 @@ plugin_library(
         "row_weights.h",
         "screening.cc",
         "spike_watch.cc",
+        "stability_watch.cc",
         "streamed_pieces.cc",
         "streamed_pieces.h",
         "sweep_kernel.cc",
@@ -40,7 +42,7 @@ plugin_library(
         "weight_rounding.cc",
         "weight_rounding.h",
     ],
-    hdrs = ["overlapped_factors.h", "screening.h", "spike_watch.h"],
+    hdrs = ["overlapped_factors.h", "screening.h", "spike_watch.h", "stability_watch.h"],
     interface = "//optim:algorithm",
     test_deps = [
         "//comm:communicator",
@@ -122,6 +124,11 @@ starling_test(
 starling_test(
     name = "screening_test",
     deps = [":diloco", "//core:status", "//optim:outliers", "//optim/testing:algorithm_testing"],
+)
+
+starling_test(
+    name = "stability_watch_test",
+    deps = [":diloco"],
 )
 
 starling_test(

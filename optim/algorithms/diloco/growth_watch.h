@@ -19,6 +19,8 @@ inline constexpr char kGrowthWarning[] =
 // warm-up does not count as growth. It changes no result, and has no state that needs saving.
 class GrowthWatch {
  public:
+  explicit GrowthWatch(bool is_revised) : is_revised_(is_revised) {}
+
   // Only some intervals are sampled, because a norm costs a pass, and on a GPU a wait.
   bool is_sampling() const { return !has_warned_ && intervals_ % kIntervalsPerSample == 0; }
   void Add(double squares) { squares_ += squares; }
@@ -32,8 +34,8 @@ class GrowthWatch {
     const double per_step = norm / static_cast<double>(steps);
     if (reference_ == 0) reference_ = per_step;
     reference_ = std::clamp(per_step, reference_, kToleratedGrowth * reference_);
-    const bool is_large = per_step > kAlarmingGrowth * reference_ &&
-                          norm > kAlarmingShareOfWeights * norm_of_weights();
+    const bool is_large =
+        per_step > kAlarmingGrowth * reference_ && norm > AlarmingNorm(norm_of_weights());
     large_samples_ = is_large ? large_samples_ + 1 : 0;
     has_warned_ = large_samples_ == 2;  // One may be a spike.
     return has_warned_;
@@ -44,7 +46,18 @@ class GrowthWatch {
   static constexpr double kToleratedGrowth = 1.1;  // from one sample to the next
   static constexpr double kAlarmingGrowth = 100;
   static constexpr double kAlarmingShareOfWeights = 0.1;
+  static constexpr double kAlarmingMultipleOfEarlierWeights = 10;
 
+  // The steps of an optimizer that finds its own rate, or of a policy that finds a reward, grow a
+  // thousandfold too. But only a divergence outgrows the weights with which it began.
+  double AlarmingNorm(double norm_of_weights) {
+    if (!is_revised_) return kAlarmingShareOfWeights * norm_of_weights;
+    if (earlier_weights_ == 0) earlier_weights_ = std::max(norm_of_weights, 1.0);
+    return kAlarmingMultipleOfEarlierWeights * earlier_weights_;
+  }
+
+  const bool is_revised_;
+  double earlier_weights_ = 0;  // their norm when the growth first showed
   int64_t intervals_ = 0;
   double squares_ = 0;
   double reference_ = 0;

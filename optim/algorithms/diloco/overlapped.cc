@@ -41,6 +41,7 @@
 #include "optim/algorithms/diloco/row_weights.h"
 #include "optim/algorithms/diloco/screening.h"
 #include "optim/algorithms/diloco/spike_watch.h"
+#include "optim/algorithms/diloco/stability_watch.h"
 #include "optim/algorithms/diloco/streamed_pieces.h"
 #include "optim/exact_average.h"
 #include "optim/row_squares.h"
@@ -63,7 +64,10 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
   }
 
   explicit OverlappedDiloco(const OverlappedDilocoConfig& config)
-      : config_(config), vectors_(config), spikes_(config.spike_factor()) {
+      : config_(config),
+        vectors_(config),
+        spikes_(config.spike_factor(), IsRevised(config)),
+        growth_(IsRevised(config)) {
     timetable_.fragments = std::max(config.fragments(), 1);
     timetable_.delay = config.delay();
   }
@@ -80,6 +84,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     facts.state_is_shared = true;
     facts.takes_shards = true;
     facts.takes_tokens = true;
+    facts.stretches_messages_of_sgd = has_revised_factors();
     facts.takes_norms = config_.has_reject_above();
     if (facts.takes_norms) facts.needs_same_layout = "reject_above exchanges norms";
     if (streams() || config_.row_weights()) {
@@ -100,7 +105,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     ASSIGN_OR_RETURN(average_, ExactAverage::Create(by_piece, x.type));
     may_move_state_ = sends_from_host_ && average_->KeepMessagesOnHost();
     RETURN_IF_ERROR(vectors_.UseAverage(average_.get()));
-    if (config_.row_weights()) row_weights_.emplace(&pieces_.layout());
+    if (config_.row_weights()) row_weights_.emplace(&pieces_.layout(), LeastRowWeight());
     members_.resize(worker.count);
     std::iota(members_.begin(), members_.end(), 0);
     x_ = x;
@@ -117,6 +122,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
   absl::Status OnBucketReady(const StepInfo& info, int b) override {
     UpdateArgs update = UpdateOf(info, b);
     update.lr *= scales_.lr;
+    update.decay_scale = decay_scale_;
     return worker().optimizer->Update(update);
   }
 
@@ -148,17 +154,22 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     RETURN_IF_ERROR(visitor->Visit("interval_start", vectors_.start()));
     if (streams()) RETURN_IF_ERROR(tokens_.VisitState(visitor));
     if (screens_spikes()) RETURN_IF_ERROR(spikes_.VisitState(visitor));
+    if (watches_stability()) RETURN_IF_ERROR(stability_.VisitState(visitor));
     if (weights_rows()) RETURN_IF_ERROR(row_weights_->VisitState(visitor));
     return average_->VisitState(visitor);
   }
 
-  void SetInnerIsSgd(bool is_sgd) override { inner_is_sgd_ = is_sgd; }
+  void SetInnerIsSgd(bool is_sgd) override {
+    inner_is_sgd_ = is_sgd;
+    spikes_.SetInnerIsSgd(is_sgd);
+  }
   void SetNextStep(bool applies_mean, int64_t trained_steps) override {
     applies_mean_ = applies_mean;
     trained_steps_ = trained_steps;
   }
 
   void SetStoredTypes(std::vector<DType> types) override { stored_types_ = std::move(types); }
+  void SetMostlyEmbeddings() override { has_mostly_embeddings_ = true; }
   void SetWeightsAreEdited() override { weights_are_edited_ = true; }
   bool may_scale_progress() const override {
     return !config_.scale_inner_lr() && !config_.has_progress_scale();
@@ -176,9 +187,11 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
 
   double lr_scale() const override { return scales_.lr; }
   void SetLrScale(double scale) override { scales_.lr = scale; }
+  double decay_scale() const override { return decay_scale_; }
+  void SetDecayScale(double scale) override { decay_scale_ = scale; }
 
   Range RowsToMeasure(int64_t step) const override {
-    if (!weights_rows() || !ExchangesRowsIn(step)) return {};
+    if (!MeasuresRowsIn(step)) return {};
     return pieces_.Hull({streams() ? timetable_.TurnIn(step) : Turn{0, 1}});
   }
   void SetRowSquares(std::vector<float> squares) override { given_squares_ = std::move(squares); }
@@ -234,9 +247,17 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
 
   bool weights_rows() const { return row_weights_ && !inner_is_sgd_; }
 
+  // A weight holds for the next interval, in which a worker may meet a row of an embedding that
+  // only others have had so far.
+  float LeastRowWeight() const { return IsRevised(config_) && has_mostly_embeddings_ ? 1 : 0; }
+
+  bool has_revised_factors() const { return config_.scale_inner_lr() && IsRevised(config_); }
+
   // Under client sampling or forged messages, the norms would not be those of the mean.
-  bool screens_spikes() const {
-    return config_.spike_factor() > 0 && worker().conditions == nullptr;
+  bool has_true_norms() const { return worker().conditions == nullptr; }
+  bool screens_spikes() const { return config_.spike_factor() > 0 && has_true_norms(); }
+  bool watches_stability() const {
+    return has_revised_factors() && inner_is_sgd_ && has_true_norms();
   }
 
   absl::Status CheckDelay(int64_t interval) const {
@@ -263,7 +284,17 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     setting.inner_is_sgd = inner_is_sgd_;
     setting.weights_are_edited = weights_are_edited_;
     setting.has_16_bit_weights = vectors_.rounds_any();
+    setting.has_mostly_embeddings = has_mostly_embeddings_;
+    setting.has_stretched_messages = average_->chunkwise() && average_->chunkwise()->stretches();
+    setting.rate_halvings = rate_halvings_;
     return setting;
+  }
+
+  // It must follow SetMomentum.
+  void SetInnerFactors(const OverlapSetting& setting, double lr_scale) {
+    const InnerFactors factors = InnerFactorsFor(config_, setting, lr_scale, scales_.momentum);
+    scales_.lr = factors.lr;
+    decay_scale_ = factors.decay;
   }
 
   // Across sites, the number of members is not known yet. So the first steps count on two.
@@ -271,8 +302,8 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     OverlapSetting setting = SettingFor(timetable_.interval);
     setting.workers = std::min(setting.workers, 2.0);
     const OverlapFactors factors = FactorsFor(config_, setting);
-    scales_.lr = std::min(factors.lr_scale, 1.0);
     scales_.momentum = factors.momentum;
+    SetInnerFactors(setting, std::min(factors.lr_scale, 1.0));
   }
 
   // Steps without momentum leave b alone, so it must not outlast them.
@@ -316,11 +347,17 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     const int64_t interval =
         streams() ? timetable_.interval : std::max<int64_t>(info.step - last_mixing_step_, 1);
     const int64_t round = streams() ? info.step : info.round;
-    const OverlapFactors factors = FactorsFor(config_, SettingFor(interval));
-    const bool weighs = info.tokens || config_.has_reject_above() || screens_spikes() || report_;
+    if (watches_stability() && turn.first == 0) {
+      RETURN_IF_ERROR(LowerRateIfUnstable(info, interval));
+    }
+    const OverlapSetting setting = SettingFor(interval);
+    const OverlapFactors factors = FactorsFor(config_, setting);
+    const bool weighs = info.tokens || config_.has_reject_above() || screens_spikes() || report_ ||
+                        watches_stability();
     const bool agrees_on_momentum = weighs && config_.scale_inner_lr();
-    scales_.lr = factors.lr_scale;
     if (!agrees_on_momentum) SetMomentum(factors.momentum);
+    SetInnerFactors(setting, factors.lr_scale);
+    average_->SetMemory(std::pow(worker().mixing.memory, factors.memory_exponent));
     last_mixing_step_ = info.step;
     earlier_reports_ = std::exchange(screened_.reports, {});
 
@@ -354,7 +391,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     // A worker with SGD takes part only where the others may have another optimizer.
     const bool sends_rows = ExchangesRowsIn(info.step) && (weights_rows() || info.tokens);
     std::optional<std::vector<float>> row_squares;
-    if (sends_rows && weights_rows()) {
+    if (MeasuresRowsIn(info.step)) {
       ASSIGN_OR_RETURN(row_squares, TakeRowSquares(turn));
     }
     Contribution own;
@@ -363,8 +400,9 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
       ASSIGN_OR_RETURN(own, OwnContribution(info, turn, trained, dots.dd));
       if (agrees_on_momentum) own.momentum = factors.momentum;
       if (screens_spikes()) RETURN_IF_ERROR(GradeNorms(info, turn, row_squares, &own));
+      if (watches_stability()) stability_.AddOwn(own.norm, info.lr * own.steps * ShareOf(turn));
       ASSIGN_OR_RETURN(is_rejected, BeginWeighing(round, own));
-      if (is_rejected) RETURN_IF_ERROR(DiscardLocalState(turn, is_one_sweep));
+      if (is_rejected) RETURN_IF_ERROR(Reject(turn, own, is_one_sweep));
     }
     if (sends_rows) {
       if (!row_squares) row_squares.emplace();
@@ -394,14 +432,18 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     return std::sqrt(squares);
   }
 
+  absl::StatusOr<double> NormOfWeights(const StepInfo& info) {
+    const double of_shard = vectors_.NormOfAnchor();
+    return NormOverShards(info, of_shard * of_shard);
+  }
+
   absl::Status GradeNorms(const StepInfo& info, const Turn& turn,
                           const std::optional<std::vector<float>>& row_squares, Contribution* own) {
     const double to_whole_model = 1 / std::sqrt(ShareOf(turn));
     own->progress.norm = to_whole_model * own->norm;
     spikes_.ExpectStepLength(info.lr * own->steps);
     if (!spikes_.IsUsualProgress(own->progress.norm)) {
-      const double of_shard = vectors_.NormOfAnchor();
-      ASSIGN_OR_RETURN(const double norm_of_anchor, NormOverShards(info, of_shard * of_shard));
+      ASSIGN_OR_RETURN(const double norm_of_anchor, NormOfWeights(info));
       own->progress.grade = spikes_.GradeProgress(own->progress.norm, norm_of_anchor);
     }
     if (!row_squares) return absl::OkStatus();
@@ -416,7 +458,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
   absl::Status AcceptOrDiscard(const Turn& turn, const Contribution& own) {
     if (own.progress.grade != NormGrade::kUsual || own.gradients.grade != NormGrade::kUsual) {
       RETURN_IF_ERROR(Quiesce());
-      if (screened_.is_rejected) return DiscardLocalState(turn, /*has_restarted=*/true);
+      if (screened_.is_rejected) return Reject(turn, own, /*has_restarted=*/true);
     }
     spikes_.Accept(own.progress, own.gradients, ShareOf(turn));
     return absl::OkStatus();
@@ -427,7 +469,23 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     if (growth_.is_sampling()) growth_.Add(squares);
     if (turn.end < timetable_.fragments) return;
     if (!growth_.EndInterval(interval, [this] { return vectors_.NormOfAnchor(); })) return;
-    warning_ = kGrowthWarning;
+    Warn(kGrowthWarning);
+  }
+
+  absl::Status LowerRateIfUnstable(const StepInfo& info, int64_t interval) {
+    if (stability_.HasLongSteps(interval)) {
+      ASSIGN_OR_RETURN(const double norm_of_weights, NormOfWeights(info));
+      stability_.SetNormOfWeights(norm_of_weights);
+    }
+    const bool is_unstable = stability_.EndInterval(interval);
+    if (!is_unstable || rate_halvings_ == kMostRateHalvings) return absl::OkStatus();
+    ++rate_halvings_;
+    if (!worker().dry_run) Warn(InstabilityWarning(info.step, rate_halvings_));
+    return absl::OkStatus();
+  }
+
+  void Warn(std::string text) {
+    warning_ = std::move(text);
     const bool has_loop = worker().outcome != nullptr;  // which takes the warning
     if (!has_loop && worker().id == members_[0]) LOG(WARNING) << warning_;
   }
@@ -494,6 +552,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     screen_.reset();
     average_->SetWeights(screened_.weights);
     if (screened_.momentum >= 0) SetMomentum(screened_.momentum);
+    if (watches_stability()) stability_.AddOthers(screened_.largest_other_norm);
     double weights = 0;
     double tokens = 0;
     double most_tokens = 0;
@@ -515,7 +574,9 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
 
   // What has spoiled D_i has spoiled the other fragments, the inner optimizer and the error
   // feedback as well.
-  absl::Status DiscardLocalState(const Turn& turn, bool has_restarted) {
+  absl::Status Reject(const Turn& turn, const Contribution& own, bool has_restarted) {
+    spikes_.Reject(own.progress, own.gradients);
+    if (own.progress.grade != NormGrade::kUsual) stability_.NoteRejection();
     if (streams() || has_restarted) RETURN_IF_ERROR(SetOut());
     if (!has_restarted) vectors_.DiscardProgress(turn);
     average_->ForgetErrors();
@@ -526,6 +587,10 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
   bool ExchangesRowsIn(int64_t step) const {
     const int64_t intervals = (kStepsPerRowSquares + timetable_.interval - 1) / timetable_.interval;
     return row_weights_ && step / timetable_.interval % intervals == 0;
+  }
+
+  bool MeasuresRowsIn(int64_t step) const {
+    return weights_rows() && (ExchangesRowsIn(step) || spikes_.suspects_gradients());
   }
 
   absl::StatusOr<std::vector<float>> TakeRowSquares(const Turn& turn) {
@@ -558,11 +623,17 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     if (config_.scale_inner_lr()) {
       RETURN_IF_ERROR(visitor->Visit("scales", {&scales_, 2, DType::kI64}));
     }
+    if (has_revised_factors()) {
+      RETURN_IF_ERROR(visitor->Visit("decay_scale", {&decay_scale_, 1, DType::kI64}));
+      RETURN_IF_ERROR(visitor->Visit("rate_halvings", {&rate_halvings_, 1, DType::kI64}));
+    }
     const bool has_turn = 0 <= unapplied_.first && unapplied_.first <= unapplied_.end &&
                           unapplied_.end <= timetable_.fragments;
     const bool has_scales = scales_.lr > 0 && std::isfinite(scales_.lr) && scales_.momentum >= 0 &&
                             scales_.momentum < 1;
-    if (has_turn && has_scales) return absl::OkStatus();
+    const bool has_revised_scales = decay_scale_ > 0 && std::isfinite(decay_scale_) &&
+                                    0 <= rate_halvings_ && rate_halvings_ <= kMostRateHalvings;
+    if (has_turn && has_scales && has_revised_scales) return absl::OkStatus();
     return absl::InvalidArgumentError("the state is damaged: its last_turn or scales are invalid");
   }
 
@@ -594,10 +665,13 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
   std::optional<RowWeights> row_weights_;
   FragmentTokens tokens_;
   GrowthWatch growth_;
+  StabilityWatch stability_;
   std::string warning_;
   std::vector<int> members_;
   bool may_move_state_ = false;
   Scales scales_;
+  double decay_scale_ = 1;
+  int64_t rate_halvings_ = 0;
   Turn unapplied_;  // the last turn, while x lacks its mean; without fragments always the model
   int64_t last_mixing_step_ = -1;
   int64_t effective_workers_ = 0;  // in fixed point; 0 without a weighted mean so far
@@ -605,6 +679,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
   // A plan or a loop sets these.
   bool inner_is_sgd_ = false;
   bool weights_are_edited_ = false;
+  bool has_mostly_embeddings_ = false;
   bool sends_from_host_ = false;
   std::vector<DType> stored_types_;
   std::optional<bool> applies_mean_;

@@ -69,11 +69,41 @@ OverlapFactors WithScaledLr(const OverlappedDilocoConfig& config, const OverlapS
   return factors;
 }
 
+// The local steps and the outer step share each halving. Local steps that converge within an
+// interval make as much progress at a lower rate, and only a shorter outer step calms those.
+double RootOfLoweredRate(const OverlapSetting& setting) {
+  return std::sqrt(std::ldexp(1.0, -static_cast<int>(setting.rate_halvings)));
+}
+
+OverlapFactors Revised(OverlapFactors factors, const OverlapSetting& setting) {
+  constexpr double kMemoryExponentOfEmbeddings = 1.0 / 64;  // A row needs many one-bit messages.
+  // Stretched messages lose no progress, and a residual that lingers makes momentum oscillate.
+  constexpr double kMemoryExponentOfStretch = 4;
+  if (setting.has_stretched_messages) factors.memory_exponent = kMemoryExponentOfStretch;
+  factors.progress_scale *= RootOfLoweredRate(setting);
+  if (setting.has_mostly_embeddings) {
+    // A row's progress does not persist from one interval to the next, so momentum only delays it.
+    factors.momentum = 0;
+    if (!setting.inner_is_sgd) factors.lr_scale = std::sqrt(setting.workers);
+    if (setting.rate_halvings == 0) factors.memory_exponent = kMemoryExponentOfEmbeddings;
+  }
+  return factors;
+}
+
 }  // namespace
 
 OverlapFactors FactorsFor(const OverlappedDilocoConfig& config, const OverlapSetting& setting) {
-  return config.scale_inner_lr() ? WithScaledLr(config, setting)
-                                 : WithScaledProgress(config, setting);
+  if (!config.scale_inner_lr()) return WithScaledProgress(config, setting);
+  const OverlapFactors factors = WithScaledLr(config, setting);
+  return IsRevised(config) ? Revised(factors, setting) : factors;
+}
+
+InnerFactors InnerFactorsFor(const OverlappedDilocoConfig& config, const OverlapSetting& setting,
+                             double lr_scale, double momentum) {
+  if (!config.scale_inner_lr() || !IsRevised(config)) return {lr_scale, 1};
+  const double inverse_gain = 1 - momentum;
+  if (!setting.inner_is_sgd) return {lr_scale, inverse_gain / lr_scale};
+  return {inverse_gain * RootOfLoweredRate(setting), 1};
 }
 
 }  // namespace starling

@@ -22,8 +22,10 @@
 namespace starling {
 namespace {
 
-constexpr char kSlowLink[] =
+constexpr char kFirstRevision[] =
     "fragments: 16 scale_inner_lr: true outer_momentum: 0.6 row_weights: true";
+constexpr char kSlowLink[] =
+    "fragments: 16 scale_inner_lr: true outer_momentum: 0.6 row_weights: true revision: 2";
 
 TEST(Timetable, SendsEachFragmentOncePerIntervalAndLeavesItsDelay) {
   for (int64_t interval = 1; interval <= 40; ++interval) {
@@ -45,11 +47,11 @@ TEST(Timetable, SendsEachFragmentOncePerIntervalAndLeavesItsDelay) {
   }
 }
 
-TEST(SlowLink, KeepsItsBitsAcrossBucketsEstimatesAndRestarts) {
+void ExpectSameBitsAcrossBucketsEstimatesAndRestarts(const std::string& config) {
   TestRun run;
   run.algorithm = "overlapped_diloco";
-  run.config = kSlowLink;
-  run.optimizer = "adam";
+  run.config = config;
+  run.optimizer = "adamw";
   run.objective = Quadratics::Heterogeneous(4);
   run.mixing.compressor = &HalvingCompressor();
   run.every_steps = 8;
@@ -61,6 +63,32 @@ TEST(SlowLink, KeepsItsBitsAcrossBucketsEstimatesAndRestarts) {
   run.estimate_every = 1;
   for (run.restart_after = 0; run.restart_after < run.steps; run.restart_after += 3) {
     EXPECT_TRUE(SameBits(Train(run)->x, expected)) << "restart after " << run.restart_after;
+  }
+}
+
+TEST(SlowLink, KeepsItsBitsAcrossBucketsEstimatesAndRestarts) {
+  ExpectSameBitsAcrossBucketsEstimatesAndRestarts(kSlowLink);
+  ExpectSameBitsAcrossBucketsEstimatesAndRestarts(kFirstRevision);
+}
+
+TEST(SlowLink, GivesSgdAndDecoupledDecayTheScriptsRateInEverySetting) {
+  built_in::OverlappedDilocoConfig config;
+  config.set_scale_inner_lr(true);
+  config.set_outer_momentum(0.6);
+  config.set_revision(2);
+  Random random(1);
+  for (int trial = 0; trial < 200; ++trial) {
+    OverlapSetting setting;
+    setting.workers = static_cast<double>(1 + random.Below(16));
+    setting.interval = std::round(std::exp2(8 * random.Uniform()));
+    setting.steps_in_flight = std::ceil(setting.interval * random.Uniform());
+    setting.inner_is_sgd = trial % 2 == 0;
+    setting.has_16_bit_weights = random.Below(2) == 0;
+    const OverlapFactors outer = FactorsFor(config, setting);
+    const InnerFactors inner = InnerFactorsFor(config, setting, outer.lr_scale, outer.momentum);
+    const double gain = outer.progress_scale / (1 - outer.momentum);
+    EXPECT_NEAR(inner.lr * inner.decay * gain, 1, 1e-12);
+    EXPECT_TRUE(!setting.inner_is_sgd || inner.decay == 1);
   }
 }
 
@@ -96,11 +124,12 @@ constexpr int64_t kRows = 32;
 constexpr int64_t kColumns = 32;
 
 // SGD's rates go up to nine tenths of those at which all-reduce diverges.
-Trial Draw(uint64_t seed, bool is_slow_link) {
+Trial Draw(uint64_t seed, const std::string& config) {
+  const bool is_slow_link = !config.empty();
   Random random(seed);
   Trial trial;
   trial.seed = seed;
-  trial.config = is_slow_link ? kSlowLink : "";
+  trial.config = config;
   trial.workers = static_cast<int>(std::lround(std::exp2(1 + 3 * random.Uniform())));
   trial.interval = static_cast<int>(std::exp2(7.2 * std::pow(random.Uniform(), 1.5)));
   trial.interval = std::min(trial.interval, 128);
@@ -149,7 +178,9 @@ absl::StatusOr<double> TrainWorker(const Trial& trial, Communicator* comm) {
   matrix.name = "matrix";
   matrix.shape = {kRows, kColumns};
   const Layout layout = MakeLayout({matrix}, 1, 4);
-  ASSIGN_OR_RETURN(const auto compressor, CreateFromText<Compressor>("one_bit", ""));
+  const bool stretches = trial.config == kSlowLink && trial.optimizer == "sgd";  // as in a plan
+  ASSIGN_OR_RETURN(const auto compressor,
+                   CreateFromText<Compressor>("one_bit", stretches ? "stretch: true" : ""));
   Engine::Parts parts;
   ASSIGN_OR_RETURN(parts.algorithm, CreateFromText<Algorithm>("overlapped_diloco", trial.config));
   ASSIGN_OR_RETURN(parts.optimizer,
@@ -161,7 +192,7 @@ absl::StatusOr<double> TrainWorker(const Trial& trial, Communicator* comm) {
   parts.worker.comm = comm;
   parts.worker.layout = &layout;
   parts.worker.mixing.compressor = compressor.get();
-  parts.worker.mixing.memory = trial.stored_type == DType::kF32 ? 0.9 : 1;
+  parts.worker.mixing.memory = trial.stored_type == DType::kF32 || stretches ? 0.9 : 1;
   parts.worker.mixing.every_steps = trial.interval;
   std::vector<float> x(layout.size, 1);
   parts.x = AsBuffer(absl::MakeSpan(x));
@@ -213,21 +244,28 @@ double LimitOf(const Trial& trial) { return 15 + 10 * trial.lr; }
 
 TEST(SlowLink, NeverDivergesWhereAllReduceConverges) {
   for (int seed = 0; seed < Repetitions(48); ++seed) {
-    const Trial trial = Draw(seed, /*is_slow_link=*/true);
+    const Trial trial = Draw(seed, kSlowLink);
+    EXPECT_LT(LargestOf(trial), LimitOf(trial)) << Describe(trial);
+  }
+}
+
+TEST(SlowLink, NorDoesItsFirstRevision) {
+  for (int seed = 0; seed < Repetitions(48); ++seed) {
+    const Trial trial = Draw(seed, kFirstRevision);
     EXPECT_LT(LargestOf(trial), LimitOf(trial)) << Describe(trial);
   }
 }
 
 TEST(LowBandwidth, NeverDivergesUnderConstraints) {
   for (int seed = 0; seed < Repetitions(16); ++seed) {
-    const Trial trial = Draw(seed, /*is_slow_link=*/false);
+    const Trial trial = Draw(seed, /*config=*/"");
     EXPECT_LT(LargestOf(trial), LimitOf(trial)) << Describe(trial);
   }
 }
 
 TEST(BothRecipes, MoveNoWeightAtARateOf0) {
   for (int seed = 0; seed < Repetitions(8); ++seed) {
-    Trial trial = Draw(seed, /*is_slow_link=*/seed % 2 == 0);
+    Trial trial = Draw(seed, seed % 2 == 0 ? kSlowLink : "");
     trial.lr = 0;
     trial.constraint = Constraint::kNone;
     EXPECT_EQ(LargestOf(trial), 0) << Describe(trial);

@@ -55,7 +55,8 @@ void MultiplyRows(const float* weights, int64_t columns, int64_t skipped, Buffer
 
 }  // namespace
 
-RowWeights::RowWeights(const Layout* layout) : layout_(*layout) {
+RowWeights::RowWeights(const Layout* layout, float least_weight)
+    : layout_(*layout), least_weight_(least_weight) {
   int64_t rows = 0;
   for (const Range& piece : layout_.buckets) {
     first_row_.push_back(rows);
@@ -166,6 +167,7 @@ absl::Status RowWeights::End(absl::Span<const double> weights, absl::Span<const 
       const uint8_t own = codes_[own_index_][row];
       const bool is_known = own != kUnknownCode && sum_of_roots > 0;
       weight = is_known ? static_cast<float>(RootOf(own) * sum_of_shares / sum_of_roots) : 1;
+      weight = std::max(weight, least_weight_);
       ++row;
     }
   }

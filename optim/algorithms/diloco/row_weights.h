@@ -29,7 +29,8 @@ namespace starling {
 class RowWeights {
  public:
   // The buckets of `layout` are the pieces that are exchanged. It must outlive this object.
-  explicit RowWeights(const Layout* layout);
+  // No weight falls below `least_weight`.
+  RowWeights(const Layout* layout, float least_weight);
 
   // Multiplies `values`, the elements of `piece`, by the weights of their rows.
   absl::Status Apply(int piece, Buffer values);
@@ -53,6 +54,7 @@ class RowWeights {
   void MultiplyOnHost(int piece, Buffer values) const;
 
   const Layout& layout_;
+  const float least_weight_;
   std::vector<int64_t> first_row_;  // by piece, and last the number of rows
   std::vector<int64_t> first_row_of_tensor_;
   std::vector<float> weights_;  // by row

@@ -101,6 +101,10 @@ absl::StatusOr<Screened> PendingScreen::End(const Worker& worker, const Screenin
     for (auto& [rank, one] : all) one.tokens = one.steps == 0 ? 0 : 1;
   }
   Screened screened{std::vector<double>(worker.count)};
+  for (const auto& [rank, one] : all) {
+    if (rank == worker.comm->rank() || one.steps == 0 || !std::isfinite(one.norm)) continue;
+    screened.largest_other_norm = std::max(screened.largest_other_norm, one.norm);
+  }
   screened.rejected = RejectedRanks(all, rules);
   screened.is_rejected = absl::c_linear_search(screened.rejected, worker.comm->rank());
   for (const int rank : screened.rejected) all[rank].tokens = 0;

@@ -47,6 +47,7 @@ struct Screened {
   double momentum = -1;            // the least of all
   std::vector<int> rejected = {};
   std::map<int, TimingReport> reports = {};  // by rank
+  double largest_other_norm = -1;            // of the finite ones; -1 if no other has trained
 };
 
 // An exchange of contributions that is in flight, and holds up no worker until its result is

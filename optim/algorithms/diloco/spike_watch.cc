@@ -4,6 +4,8 @@
 #include <cmath>
 
 #include "core/buffer.h"
+#include "core/status.h"
+#include "optim/algorithms/diloco/leading_bits.h"
 
 namespace starling {
 namespace {
@@ -18,15 +20,18 @@ constexpr double kLargestEdit = 2;
 
 constexpr double kImplausibleGradientFactor = 100;  // beyond the unusual
 
-double Decayed(double value, double share) { return value * (1 - kDecayPerInterval * share); }
+// An untrained loss has gradients of about this norm, which is why scripts clip there.
+constexpr double kOrdinaryGradients = 1;
 
-// A norm's last bits depend on the device and the buckets, which the state's must not.
-double LeadingBitsOf(double norm) {
-  constexpr int kBits = 8;
-  int exponent = 0;
-  const double mantissa = std::frexp(norm, &exponent);
-  return std::ldexp(std::round(std::ldexp(mantissa, kBits)), exponent - kBits);
-}
+// A step of SGD that is shorter than this share of the weights does no lasting harm.
+constexpr double kHarmlessStepOfSgd = 0.1;
+
+// Other optimizers normalize their steps, and show a bad batch in the gradients.
+constexpr double kLeewayOfNormalizedSteps = 20;
+
+constexpr int64_t kRejectionsBeforeAdmission = 2;
+
+double Decayed(double value, double share) { return value * (1 - kDecayPerInterval * share); }
 
 }  // namespace
 
@@ -55,6 +60,7 @@ bool SpikeWatch::IsUsualProgress(double norm) const {
 
 NormGrade SpikeWatch::GradeProgress(double norm, double norm_of_weights) const {
   if (factor_ == 0 || IsUsualProgress(norm)) return NormGrade::kUsual;
+  if (is_revised_) return GradeRevisedProgress(norm, norm_of_weights);
   if (state_.progress.is_known()) {
     return norm > kLargestEdit * norm_of_weights ? NormGrade::kImplausible : NormGrade::kUnusual;
   }
@@ -62,13 +68,46 @@ NormGrade SpikeWatch::GradeProgress(double norm, double norm_of_weights) const {
   return dwarfs_weights ? NormGrade::kUnusual : NormGrade::kUsual;
 }
 
+NormGrade SpikeWatch::GradeRevisedProgress(double norm, double norm_of_weights) const {
+  const double leeway = inner_is_sgd_ ? 1 : kLeewayOfNormalizedSteps;
+  const double scale = leeway * std::max(norm_of_weights, 1.0);  // Weights may begin at 0.
+  const bool is_known = state_.progress.is_known();
+  if (norm > kLargestEdit * scale) return is_known ? NormGrade::kImplausible : NormGrade::kUnusual;
+  const bool recurs = rejections_.progress >= kRejectionsBeforeAdmission;
+  if (!is_known || recurs || norm <= kHarmlessStepOfSgd * scale) return NormGrade::kUsual;
+  return NormGrade::kUnusual;
+}
+
 NormGrade SpikeWatch::GradeGradients(double norm) const {
-  const double limit = factor_ * state_.gradients.value;
+  const double least = is_revised_ ? kOrdinaryGradients : 0;
+  const double limit = factor_ * std::max(state_.gradients.value, least);
   if (!state_.gradients.is_known() || norm <= limit) return NormGrade::kUsual;
-  return norm > kImplausibleGradientFactor * limit ? NormGrade::kImplausible : NormGrade::kUnusual;
+  const bool recurs = rejections_.gradients >= kRejectionsBeforeAdmission;
+  if (norm > kImplausibleGradientFactor * limit) {
+    return recurs ? NormGrade::kUnusual : NormGrade::kImplausible;
+  }
+  return recurs ? NormGrade::kUsual : NormGrade::kUnusual;
+}
+
+void SpikeWatch::AdmitIfRecurring(double norm, RecentMaximum* recent, int64_t* rejections) const {
+  if (*rejections < kRejectionsBeforeAdmission || norm <= factor_ * recent->value) return;
+  recent->value = LeadingBitsOf(norm);
+  *rejections = 0;
+}
+
+void SpikeWatch::Reject(const GradedNorm& progress, const GradedNorm& gradients) {
+  if (!is_revised_) return;
+  if (progress.grade == NormGrade::kUnusual) ++rejections_.progress;
+  // Some fragments of a broken worker may look merely unusual.
+  if (progress.grade == NormGrade::kImplausible) rejections_.progress = 0;
+  rejections_.was_last_for_gradients = gradients.grade != NormGrade::kUsual;
+  if (suspects_gradients()) ++rejections_.gradients;
 }
 
 void SpikeWatch::Accept(const GradedNorm& progress, const GradedNorm& gradients, double share) {
+  rejections_.was_last_for_gradients = 0;
+  AdmitIfRecurring(progress.norm, &state_.progress, &rejections_.progress);
+  AdmitIfRecurring(gradients.norm, &state_.gradients, &rejections_.gradients);
   state_.gradients.Add(gradients, share);
   if (progress.norm == 0) return;
   state_.progress.Add(progress, share);
@@ -77,7 +116,11 @@ void SpikeWatch::Accept(const GradedNorm& progress, const GradedNorm& gradients,
 
 // It shows the bits as integers, which a loop treats as counters and not as parameters.
 absl::Status SpikeWatch::VisitState(StateVisitor* visitor) {
-  return visitor->Visit("recent_norms", {&state_, sizeof(State) / sizeof(double), DType::kI64});
+  RETURN_IF_ERROR(
+      visitor->Visit("recent_norms", {&state_, sizeof(State) / sizeof(double), DType::kI64}));
+  if (!is_revised_) return absl::OkStatus();
+  return visitor->Visit("recent_rejections",
+                        {&rejections_, sizeof(Rejections) / sizeof(int64_t), DType::kI64});
 }
 
 }  // namespace starling

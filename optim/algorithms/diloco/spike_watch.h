@@ -3,8 +3,13 @@
 // It watches the gradients beside the pseudo-gradient. An adaptive optimizer turns a spike into a
 // step of the usual length, but its second moments would then win all row weights, and stall the
 // run.
+//
+// In revision 2, a norm far above the recent ones is no spike if it is too small to do harm, or if
+// it recurs. So rare rewards, new data and a late loss term are learned.
 #ifndef OPTIM_ALGORITHMS_DILOCO_SPIKE_WATCH_H_
 #define OPTIM_ALGORITHMS_DILOCO_SPIKE_WATCH_H_
+
+#include <cstdint>
 
 #include "absl/status/status.h"
 #include "core/state.h"
@@ -15,7 +20,10 @@ namespace starling {
 // One worker's recent norms. All norms are extrapolated from a turn to the whole model.
 class SpikeWatch {
  public:
-  explicit SpikeWatch(double factor) : factor_(factor) {}
+  explicit SpikeWatch(double factor, bool is_revised = false)
+      : factor_(factor), is_revised_(is_revised) {}
+
+  void SetInnerIsSgd(bool is_sgd) { inner_is_sgd_ = is_sgd; }
 
   // Announces the learning rate times the steps of the next pseudo-gradient, which may grow with
   // it.
@@ -28,6 +36,13 @@ class SpikeWatch {
 
   // Notes the norms of a turn that was not rejected, and that had this share of the model.
   void Accept(const GradedNorm& progress, const GradedNorm& gradients, double share);
+
+  // Notes those of a turn that was.
+  void Reject(const GradedNorm& progress, const GradedNorm& gradients);
+
+  // Whether the last turn was rejected for its gradients. The next one must then show them too, or
+  // a broken worker would count in all turns that exchange no row squares.
+  bool suspects_gradients() const { return rejections_.was_last_for_gradients != 0; }
 
   absl::Status VisitState(StateVisitor* visitor);
 
@@ -47,8 +62,21 @@ class SpikeWatch {
     double step_length = 0;  // for which `progress` holds
   };
 
+  // The rejections for each norm since it was last admitted. Only revision 2 counts them.
+  struct Rejections {
+    int64_t progress = 0;
+    int64_t gradients = 0;
+    int64_t was_last_for_gradients = 0;
+  };
+
+  NormGrade GradeRevisedProgress(double norm, double norm_of_weights) const;
+  void AdmitIfRecurring(double norm, RecentMaximum* recent, int64_t* rejections) const;
+
   const double factor_;
+  const bool is_revised_;
+  bool inner_is_sgd_ = false;
   State state_;
+  Rejections rejections_;
   double next_step_length_ = 0;
 };
 

@@ -54,6 +54,8 @@ class AccumAdam final : public FusedOptimizer {
   }
 
  private:
+  bool decouples_decay() const override { return constants_.decoupled; }
+
   void RunPass(const ops::FusedPass& pass, double lr, double weight_decay) override {
     const AccumAdamStep step{MakeAdamStep(constants_, correction_, lr, weight_decay),
                              1.0 / static_cast<double>(window_)};

@@ -46,6 +46,8 @@ class Adam final : public FusedOptimizer {
   }
 
  private:
+  bool decouples_decay() const override { return constants_.decoupled; }
+
   void RunPass(const ops::FusedPass& pass, double lr, double weight_decay) override {
     AdamPass(pass, MakeAdamStep(constants_, correction_, lr, weight_decay));
   }

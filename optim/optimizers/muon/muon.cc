@@ -252,7 +252,7 @@ class Muon final : public Optimizer {
     newton_schulz_.Run(direction, part.rows, part.columns);
 
     if (!args.mix.empty()) ops::WeightedSum(args.mix, args.x);
-    if (part.weight_decay != 0) ops::Scale(1 - args.lr * part.weight_decay, x);
+    if (part.weight_decay != 0) ops::Scale(1 - args.lr * args.decay_scale * part.weight_decay, x);
     ops::Axpy(-args.lr * std::sqrt(is_muloco ? shape : std::max(1.0, shape)), direction, x);
     if (args.copy_to.count > 0) ops::Convert(args.x, args.copy_to);
   }

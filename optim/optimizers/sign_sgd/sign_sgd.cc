@@ -36,6 +36,8 @@ class SignSgd final : public FusedOptimizer {
     return {"momentum"};
   }
 
+  bool decouples_decay() const override { return true; }
+
   void RunPass(const ops::FusedPass& pass, double lr, double weight_decay) override {
     const SignSgdStep step{lr, weight_decay, momentum_};
     if (momentum_ > 0) {

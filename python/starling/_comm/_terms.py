@@ -60,7 +60,7 @@ class Recipes(NamedTuple):
     """The recipes of method="auto", as a site reports them (comm/live/notes.proto)."""
 
     digests: dict[str, str]  # by name: the value of `term` with that recipe and this site's set=
-    may_change: bool
+    adoptable: tuple[str, ...]  # those to which this site may change
     term: str = Term.METHOD.value
 
 

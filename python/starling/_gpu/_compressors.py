@@ -114,11 +114,12 @@ class OneBit(Compressor):
 
     def __init__(self, config: dict[str, Any]) -> None:
         self.chunk = config["chunk"]
+        self.stretches = config.get("stretch", False)
 
     def encode(self, values: torch.Tensor, rows: int, streams: Streams) -> torch.Tensor:
         parts = []
         for chunks in _slabs(values, self.chunk):
-            means, is_below = _one_bit.encode_rows(chunks, chunks.shape[2])
+            means, is_below = _one_bit.encode_rows(chunks, chunks.shape[2], self.stretches)
             parts.append(_one_bit.to_message(means, is_below).flatten(1))
         return torch.cat(parts, 1)
 
@@ -459,14 +460,20 @@ def of_config(text: str) -> Compressor | None:
 
 
 def _run_across_tensors(
-    operation: str, chunk: int, numbers: list[float], vector: torch.Tensor, *messages: torch.Tensor
+    operation: str,
+    compressor: OneBit,
+    numbers: list[float],
+    vector: torch.Tensor,
+    *messages: torch.Tensor,
 ) -> None:
     """`numbers` are the offset and the size of each tensor, and then any weights."""
     weights = numbers[len(numbers) - len(messages) :] if operation == "add_decoded_tensors" else []
     places = [*map(int, numbers[: len(numbers) - len(weights)])]
     tensors = tuple(zip(places[::2], places[1::2], strict=True))
+    chunk = compressor.chunk
     if operation == "encode_and_subtract":
-        _one_bit.encode_and_subtract(tensors, vector, messages[0], chunk, wide_slab())
+        stretches = compressor.stretches
+        _one_bit.encode_and_subtract(tensors, vector, messages[0], chunk, stretches, wide_slab())
     else:
         terms = list(zip(weights, messages, strict=True))
         _one_bit.add_decoded(tensors, terms, vector, chunk, wide_slab())
@@ -479,7 +486,7 @@ def run(operation: str, config: str, numbers: list[float], tensors: list[torch.T
         return float(compressor is not None)
     if operation in ("encode_and_subtract", "add_decoded_tensors"):
         assert isinstance(compressor, OneBit)
-        _run_across_tensors(operation, compressor.chunk, numbers, *tensors)
+        _run_across_tensors(operation, compressor, numbers, *tensors)
         return 0.0
     rows, low, high = map(int, numbers[:3])
     first, *others = (tensor[None] for tensor in tensors)

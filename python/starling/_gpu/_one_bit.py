@@ -17,10 +17,17 @@ from starling._gpu import _batches
 from starling._gpu._packing import from_bytes, pack, packed_bytes, to_bytes, unpack
 
 Tensors = tuple[tuple[int, int], ...]  # the offset and the size of each in a flat vector
+_MOST_STRETCH = 1.9  # as in comm/compressors/sign/one_bit.cc
+
+
+def _stretch_of(centred: torch.Tensor, carried: torch.Tensor) -> torch.Tensor:
+    """`carried` is the squared norm of what the means leave of each chunk."""
+    squares = torch.linalg.vector_norm(centred, dim=-1, keepdim=True, dtype=torch.float64).square_()
+    return torch.where(carried > 0, squares / carried, 1).clamp_(1, _MOST_STRETCH)
 
 
 def encode_rows(
-    rows: torch.Tensor, lengths: torch.Tensor | int, padding: Sequence[slice] = ()
+    rows: torch.Tensor, lengths: torch.Tensor | int, stretches: bool, padding: Sequence[slice] = ()
 ) -> tuple[torch.Tensor, torch.Tensor]:
     """Returns the two means of each chunk, and which of its entries are below its mean.
 
@@ -34,9 +41,13 @@ def encode_rows(
     is_below = centred < 0
     below = is_below.sum(-1, keepdim=True, dtype=torch.int32)
     distances = centred.abs_().sum(-1, keepdim=True, dtype=torch.float64) / 2
-    upper = mean + distances / (lengths - below).clamp_(min=1)
-    lower = mean - distances / below.clamp(min=1)
-    means = torch.cat([upper, lower], -1).to(rows.dtype)
+    up = distances / (lengths - below).clamp_(min=1)
+    down = distances / below.clamp(min=1)
+    if stretches:
+        stretch = _stretch_of(centred, distances * (up + down))
+        up *= stretch
+        down *= stretch
+    means = torch.cat([mean + up, mean - down], -1).to(rows.dtype)
     return torch.where(means.isfinite().all(-1, keepdim=True), means, math.inf), is_below
 
 
@@ -143,9 +154,11 @@ def _accumulate(operation: str, slab: _Slab, values: torch.Tensor, rows: torch.T
     _torch_internals.for_each(operation, targets, [flat[run.in_rows] for run in slab.runs])
 
 
-def _encode_slab(slab: _Slab, values: torch.Tensor, message: torch.Tensor, chunk: int) -> None:
+def _encode_slab(
+    slab: _Slab, values: torch.Tensor, message: torch.Tensor, chunk: int, stretches: bool
+) -> None:
     lengths = chunk if slab.lengths is None else _batches.upload(slab.lengths, values.device)
-    means, is_below = encode_rows(_rows_of(slab, values, chunk), lengths, slab.padding)
+    means, is_below = encode_rows(_rows_of(slab, values, chunk), lengths, stretches, slab.padding)
     data = to_message(means, is_below).view(-1)
     if slab.padding:
         data = torch.cat([data[run.bytes_in_rows] for run in slab.runs])
@@ -154,11 +167,16 @@ def _encode_slab(slab: _Slab, values: torch.Tensor, message: torch.Tensor, chunk
 
 
 def encode_and_subtract(
-    tensors: Tensors, values: torch.Tensor, message: torch.Tensor, chunk: int, most: int
+    tensors: Tensors,
+    values: torch.Tensor,
+    message: torch.Tensor,
+    chunk: int,
+    stretches: bool,
+    most: int,
 ) -> None:
     """`most` are the elements of a slab. A message on the host is complete once the stream is."""
     for slab in _slabs(tensors, chunk, values.element_size(), most):
-        _encode_slab(slab, values, message, chunk)
+        _encode_slab(slab, values, message, chunk, stretches)
 
 
 def add_decoded(

@@ -15,7 +15,6 @@ from starling._loop._training import Training
 from starling._loop.checkpoints import _saved_state
 from starling._loop.engine._stepper import Phase
 from starling._loop.model import _optimizer_patch, _optimizer_state
-from starling._loop.model._hooks import not_compiled
 from starling._loop.model._inner_optimizer import InnerOptimizer
 from starling._loop.model._optimizer_patch import OptimizerPatch, StateDictMethods
 from starling._loop.model._optimizer_set import optimizers_in
@@ -48,7 +47,6 @@ class _OptimizerCalls:
         else:
             self.patch.unpatched.load_state_dict(_saved_state.without_record(state_dict))
 
-    @not_compiled
     def step(
         self,
         closure: Callable[[], object] | None,
@@ -88,8 +86,9 @@ class _OptimizerCalls:
                 if parameter.grad is not None:
                     local(parameter.grad).div_(scale.to(parameter.device))
         control = session.local_engine.stream_control()
+        scales = (control.lr_scale(), control.decay_scale()) if control else ()
         with session.abort_on_error():
-            self._inner.update_model(control.lr_scale() if control else 1)
+            self._inner.update_model(*scales)
 
 
 class JointTraining(Training):

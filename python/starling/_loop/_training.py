@@ -302,6 +302,7 @@ class Training:
 
     def _with_finite_end(self, steps: Iterator[int]) -> Iterator[int]:
         yield from steps
+        self.stepper.rejections.at_end()
         if self.stepper.phase is Phase.IDLE and not self.stepper.is_average:
             self.stepper.rejections.before_result()
             self.averager.screen.repair_own_model()
@@ -323,6 +324,8 @@ class Training:
     def average(self, exact: bool = False) -> None:
         self._complete_step()
         self.averager.average(accepts_few_bits=not exact)
+        if not self._is_in_mid_loop():
+            self.stepper.rejections.at_end()
         if self._drift_check:
             self._drift_check.after_average()
 
@@ -427,6 +430,8 @@ class Training:
         report = self._close(wait, is_between_steps, at_exit, is_end)
         if report is not None:
             report.warn_if_unequal()
+        if is_end:
+            self.stepper.rejections.at_end()
 
     def close_alone(self) -> EndReport | None:
         """Ends a training that the script has dropped, without completing any exchange."""

@@ -8,7 +8,7 @@ from typing import Any
 import torch
 
 from starling._loop._trainings import Trainings
-from starling._loop.plan._auto_request import CHOICES
+from starling._loop.plan._auto_request import CHOICES, RECIPE, REVISION_KEY
 from starling._loop.profiling import _profile
 from starling._loop.stepping._schedulers import with_schedulers
 from starling._loop.stepping._steps import Idling
@@ -160,6 +160,8 @@ class TrainingMixin:
         history = first.session.membership.history
         if first.stepper.tuner is not None:
             history[CHOICES] = first.stepper.tuner.history()
+        if history and first.session.plan.asked.method == RECIPE:
+            history[REVISION_KEY] = int(first.session.facts.algorithm_number("revision"))
         return history
 
     @property

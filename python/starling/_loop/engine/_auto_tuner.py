@@ -63,7 +63,7 @@ class AutoTuner:
     @property
     def _has_reports(self) -> bool:
         """The earlier recipe's messages stay those of version 0.5.0, whose sites may take part."""
-        return self._session.plan.asked.method == _auto_request.RECIPE
+        return self._session.plan.asked.method in _auto_request.REVISIONS
 
     @property
     def _adapts(self) -> bool:

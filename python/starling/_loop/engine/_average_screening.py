@@ -9,6 +9,7 @@ from starling import _engine, _warnings
 from starling._errors import RunError
 from starling._gpu._pieces import pieces
 from starling._loop.engine._stepper import Stepper
+from starling._loop.engine._unaligned_buffers import AlignedAverage
 from starling._loop.model import _buffer_backup
 
 _USUAL = 0  # These are values of NormGrade.
@@ -30,6 +31,7 @@ class AverageScreen:
         self._screened_at = -1
         self._repaired_at = -1
         self._told: set[int] = set()
+        self._aligned_average = AlignedAverage(self._session)
 
     def _are_weights_finite(self) -> bool:
         weights = self._session.parameters.weights()
@@ -39,10 +41,11 @@ class AverageScreen:
         """Has the same result in all processes of the worker."""
         session = self._session
         facts = session.facts
-        applies = facts.has_outer_step and (self._stepper.screens or session.plan.asked.is_auto)
+        is_asked = self._stepper.screens or session.plan.asked.is_auto or facts.is_revised
+        applies = facts.has_outer_step and is_asked
         if not applies or session.options.legacy:
             return False
-        if not facts.is_elastic or facts.algorithm_number("spike_factor"):
+        if not facts.is_elastic or facts.is_revised or facts.algorithm_number("spike_factor"):
             return True
         # A history counts collectives, so a release's run must not make more of them in mid-run.
         iteration = self._stepper.current_iteration
@@ -138,7 +141,11 @@ class AverageScreen:
             spoiled |= self._left_out
         is_spoiled = session.plan.worker in spoiled
         session.buffers.backup.repair(after_spike=is_spoiled)
-        session.buffers.average(session.comm, counts=not is_spoiled or spoiled >= rows.keys())
+        counted = sorted(rows.keys() - spoiled or rows)
+        if session.facts.is_revised:
+            self._aligned_average.average(counted)
+        else:
+            session.buffers.average(session.comm, counts=session.plan.worker in counted)
 
     def _tell(self, workers: set[int], what: str) -> None:
         session = self._session

@@ -16,7 +16,13 @@ _MOST_AT_A_SECOND_SAVE = 4
 
 _STEPS_BETWEEN_BUFFER_BACKUPS = 50
 _TURNS_OF_MEAN_WEIGHT = 50
+_NOTABLE_SHARE = 0.05  # of a worker's turns, if they are discarded
 _MESSAGE_SPACING = 100  # A message is repeated when its count has grown by this factor.
+
+_ADVICE_BY_FIELD = {
+    "spike_factor": 'turn rejection off with set={"algorithm.config.spike_factor": 0}',
+    "reject_above": "leave out algorithm.config.reject_above",
+}
 
 
 class RejectionHandler:
@@ -29,11 +35,14 @@ class RejectionHandler:
         self._all_in_a_row = 0
         self._saved_at: int | None = None  # while all are rejected
         self._backed_up_at: int | None = None
+        self._screened_turns = 0
+        self._has_told_of_share = False
         self._turns = 0
         self._mean_weight = 0.0
 
     def after_outer_step(self, steps: int, was_rejected: bool) -> None:
         session = self._session
+        self._screened_turns += 1
         if was_rejected:
             self._restart_worker(steps)
         elif (
@@ -70,6 +79,26 @@ class RejectionHandler:
 
     def before_result(self) -> None:
         self._check_progress(_MOST_AT_A_SAVE)
+
+    def at_end(self) -> None:
+        """Says once if much of this worker's training was discarded."""
+        session = self._session
+        is_notable = self._own_rejections > _NOTABLE_SHARE * self._screened_turns
+        if not is_notable or self._has_told_of_share or session.mesh.rank_in_worker != 0:
+            return
+        self._has_told_of_share = True
+        share = self._own_rejections / self._screened_turns
+        options = [
+            advice
+            for field, advice in _ADVICE_BY_FIELD.items()
+            if session.facts.algorithm_number(field)
+        ]
+        remedy = f". If its data are sound, {' and '.join(options)}" if options else ""
+        _warnings.warn(
+            f"the outer steps have discarded {self._own_rejections} of the {self._screened_turns} "
+            f"turns of {session.name_of(session.plan.worker)} ({share:.0%}), which were too large "
+            f"or not finite, so the model has not learned from them{remedy}"
+        )
 
     def _check_progress(self, limit: int) -> None:
         if self._all_in_a_row >= limit and self._session.plan.asked.is_auto:

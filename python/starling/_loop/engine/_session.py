@@ -218,6 +218,10 @@ class Session:
         if self._lanes:
             self._engine = LaneEngine(engine, self._lanes, plan, self.optimizer)
         self._rejections = 0
+        self._row_squares = None
+        if self.optimizer is not None:
+            is_revised = self.facts.is_revised
+            self._row_squares = _row_squares.RowSquares(self.optimizer, self.parameters, is_revised)
         stay_local = self.options.legacy or not self.options.broadcast_buffers
         self._buffer_weights = [] if stay_local else engine.buffer_weights()
 
@@ -354,12 +358,12 @@ class Session:
 
     def measure_rows(self) -> None:
         """Gives the step that is ending a torch optimizer's row squares. Lanes fetch their own."""
-        if self._lanes or self.optimizer is None or not self.engine.mixes():
+        if self._lanes or self._row_squares is None or not self.engine.mixes():
             return
         for control in self.stream_controls():
             if elements := range(*control.rows_to_measure(self.local_engine.steps())):
-                squares = _row_squares.RowSquares(self.optimizer, self.parameters)
-                _row_squares.give_to(control, squares.of_elements(elements, self.facts.offsets))
+                squares = self._row_squares.of_elements(elements, self.facts.offsets)
+                _row_squares.give_to(control, squares)
 
     def name_of(self, worker: int) -> str:
         return f"worker {worker}" if self.options.site is None else f"site {worker}"

@@ -20,13 +20,14 @@ class _OuterStepResult(NamedTuple):
     do_anchors_differ: bool
     was_rejected: bool
     changed: range  # the elements of its x
-    lr_scale: float  # for the local steps that follow
+    lr_scale: float  # These two are for the local steps that follow.
+    decay_scale: float
     rejections_by_worker: list[int]
     rejections_in_a_row: list[int]
     reports: dict[int, list[float]]
 
 
-_NO_RESULT = _OuterStepResult([], [], False, False, range(0), 1, [], [], {})
+_NO_RESULT = _OuterStepResult([], [], False, False, range(0), 1, 1, [], [], {})
 
 
 class _Needs(NamedTuple):
@@ -115,6 +116,7 @@ class LaneEngine:
         self._results = lanes.run(lambda lane: self._step(lane, step, own_needs[lane].weights))
         if control := self._local_engine.stream_control():
             control.set_lr_scale(self._results[0].lr_scale)
+            control.set_decay_scale(self._results[0].decay_scale)
         was_rejected = any(result.was_rejected for result in self._results)
         if was_rejected:
             self._rejections += 1
@@ -131,7 +133,8 @@ class LaneEngine:
     def _row_measure(self) -> MeasureRows:
         parameters = self._plan.parameters
         if self._optimizer is not None:
-            return _row_squares.RowSquares(self._optimizer, parameters).of_rows
+            is_revised = self._plan.facts.is_revised
+            return _row_squares.RowSquares(self._optimizer, parameters, is_revised).of_rows
         squares = torch.tensor(self._local_engine.row_squares(), device=parameters.device)
         counts = [_row_squares.count_rows(local(parameter)) for parameter in parameters.params]
         parts = zip(parameters.params, squares.split(counts), strict=True)
@@ -160,6 +163,7 @@ class LaneEngine:
             was_rejected,
             changed,
             control.lr_scale() if control else 1,
+            control.decay_scale() if control else 1,
             engine.rejections_by_worker(),
             engine.rejections_in_a_row(),
             control.reports() if control else {},

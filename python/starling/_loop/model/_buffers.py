@@ -53,17 +53,19 @@ class BufferSync:
         # These are cached, because a copy to the GPU would block the host.
         self._flags: dict[tuple[bool, ...], torch.Tensor] = {}
         self._persistent_slots: list[tuple[dict[str, Any], str]] = []
+        self._persistent_names: list[str] = []  # by slot
         # A non-persistent buffer may be a cache, which can grow in one worker alone.
         self._cache_slots: list[tuple[dict[str, Any], str, _TensorSpec]] = []
         self.backup = BufferBackup(functools.partial(_floating_point, self._persistent_slots))
         ignored_ids = ignored(model)
-        for module in model.modules():
+        for prefix, module in model.named_modules():
             registry, non_persistent = _torch_internals.buffers_of(module)
             for name, buffer in registry.items():
                 if id(buffer) in ignored_ids:
                     continue
                 if name not in non_persistent:
                     self._persistent_slots.append((registry, name))
+                    self._persistent_names.append(f"{prefix}.{name}" if prefix else name)
                 elif spec := _spec_of(buffer):
                     self._cache_slots.append((registry, name, _TensorSpec(*spec)))
 
@@ -109,15 +111,23 @@ class BufferSync:
     def averaged_buffers(self) -> list[torch.Tensor]:
         return [*_floating_point(self._persistent_slots).values()]
 
+    def named_averaged_buffers(self) -> dict[str, torch.Tensor]:
+        by_slot = _floating_point(self._persistent_slots)
+        return {self._persistent_names[slot]: buffer for slot, buffer in by_slot.items()}
+
     def average(
-        self, comm: Communicator, weight: float | None = None, counts: bool | None = None
+        self,
+        comm: Communicator,
+        weight: float | None = None,
+        counts: bool | None = None,
+        only: list[torch.Tensor] | None = None,
     ) -> int:
-        """Gives all workers the mean of their persistent floating-point buffers.
+        """Gives all workers the mean of their persistent floating-point buffers, or `only` some.
 
         If all give `counts`, it is the mean of those that do. Returns the bytes of
         the all-reduced vector.
         """
-        buffers = self.averaged_buffers()
+        buffers = self.averaged_buffers() if only is None else only
         if not buffers:
             return 0
         # In float64, so that a buffer that all workers share stays as it is.

@@ -9,7 +9,7 @@ from starling import _nested
 from starling._comm import _timeline
 from starling._errors import ConfigError
 from starling._gpu import _device
-from starling._loop.model import _optimizer_patch
+from starling._loop.model import _optimizer_kinds, _optimizer_patch
 from starling._loop.model._optimizer_set import OptimizerSet
 from starling._loop.model._parameters import Groups, Parameters, local
 from starling._torch_internals import collectives, has_step_hooks
@@ -32,18 +32,18 @@ def check_dense(optimizer: torch.optim.Optimizer) -> None:
 
 
 @contextlib.contextmanager
-def _scaled_rates(groups: Groups, scale: float) -> Iterator[None]:
-    """Multiplies the groups' learning rates inside, and leaves them as the script has set them."""
-    with_rates = [] if scale == 1 else [group for group in groups if group.get("lr") is not None]
-    rates = [(group["lr"], group["lr"] * scale) for group in with_rates]
-    for group, (_, scaled) in zip(with_rates, rates, strict=True):
-        group["lr"] = scaled
+def _scaled(groups: Groups, key: str, scale: float) -> Iterator[None]:
+    """Multiplies a setting of the groups inside, and leaves it as the script has set it."""
+    with_key = [] if scale == 1 else [group for group in groups if group.get(key) is not None]
+    values = [(group[key], group[key] * scale) for group in with_key]
+    for group, (_, scaled) in zip(with_key, values, strict=True):
+        group[key] = scaled
     try:
         yield
     finally:
-        for group, (original, scaled) in zip(with_rates, rates, strict=True):
+        for group, (original, scaled) in zip(with_key, values, strict=True):
             # An optimizer may have a schedule of its own.
-            group["lr"] = original if group["lr"] is scaled else group["lr"] / scale
+            group[key] = original if group[key] is scaled else group[key] / scale
 
 
 class InnerOptimizer:
@@ -63,6 +63,8 @@ class InnerOptimizer:
         # next is in flight. Others may count steps or sum over tensors, and get one call per step.
         self.takes_parts = self._is_builtin and not has_step_hooks(optimizer)
         self.by_bucket = self.takes_parts and not parameters.sharded
+        self._is_sgd = _optimizer_kinds.is_sgd(optimizer)
+        self._decouples_by_default = _optimizer_kinds.name_implies_decoupled_decay(optimizer)
         self._skips_update = False
         self._unused: Collection[int] | None = None
         self._bucket_params: dict[range, list[list[torch.Tensor]]] = {}  # by bucket and group
@@ -107,10 +109,21 @@ class InnerOptimizer:
         if not self._skips_update:
             _optimizer_patch.update(self._optimizer)
 
-    def update_model(self, lr_scale: float) -> None:
-        """Updates the model's own weights with their own gradients, outside the engine."""
+    @contextlib.contextmanager
+    def _with_factors(self, lr_scale: float, decay_scale: float) -> Iterator[None]:
         groups = self._optimizer.param_groups
-        with _timeline.span(_timeline.OPTIMIZER), _scaled_rates(groups, lr_scale):
+        decoupled = []
+        if self._is_sgd:  # Beside another optimizer, whose factors these are, it keeps its rate.
+            lr_scale *= decay_scale
+        elif decay_scale != 1:
+            default = self._decouples_by_default
+            decoupled = [one for one in groups if _optimizer_kinds.decouples_decay(one, default)]
+        with _scaled(groups, "lr", lr_scale), _scaled(decoupled, "weight_decay", decay_scale):
+            yield
+
+    def update_model(self, lr_scale: float = 1, decay_scale: float = 1) -> None:
+        """Updates the model's own weights with their own gradients, outside the engine."""
+        with _timeline.span(_timeline.OPTIMIZER), self._with_factors(lr_scale, decay_scale):
             self._step_whole()
 
     def _step_whole(self) -> None:
@@ -148,12 +161,14 @@ class InnerOptimizer:
                 "train float32 weights under torch.autocast, or use an optimizer without one",
             )
 
-    def __call__(self, offset: int, x: _device.Buffer, g: _device.Buffer, lr_scale: float) -> None:
+    def __call__(
+        self, offset: int, x: _device.Buffer, g: _device.Buffer, lr_scale: float, decay_scale: float
+    ) -> None:
         parameters = self._parameters
         groups = self._optimizer.param_groups
         with (
             _timeline.span(_timeline.OPTIMIZER),
-            _scaled_rates(groups, lr_scale),
+            self._with_factors(lr_scale, decay_scale),
             parameters.exposing(offset, x, g, self._unused) as indices,
         ):
             if len(indices) == len(parameters.params):

@@ -39,8 +39,10 @@ def is_sharded(tensor: torch.Tensor) -> TypeGuard["DTensor"]:
 
 def local(tensor: torch.Tensor) -> torch.Tensor:
     """Returns the values of a tensor that this process has, outside autograd."""
+    if not is_sharded(tensor):
+        return tensor.data
     with torch.no_grad():
-        return tensor.to_local().detach() if is_sharded(tensor) else tensor.data
+        return tensor.to_local().detach()
 
 
 def checksum(tensor: torch.Tensor, at_once: bool = False) -> float:

@@ -11,6 +11,7 @@ import torch
 
 from starling import _engine, _torch_internals
 from starling._gpu import _batches, _device
+from starling._loop.model import _optimizer_kinds
 from starling._loop.model._parameters import Parameters, local
 
 # The names under which optimizers keep mean squares of the gradient, by entry or by row.
@@ -101,19 +102,29 @@ def _first_moments(state: Mapping[str, Any], parameter: torch.Tensor) -> Iterato
 class RowSquares:
     """Reads the row squares of the parameters that this process holds."""
 
-    def __init__(self, optimizer: torch.optim.Optimizer, parameters: Parameters) -> None:
+    def __init__(
+        self, optimizer: torch.optim.Optimizer, parameters: Parameters, is_revised: bool = False
+    ) -> None:
         self._optimizer = optimizer
         self._parameters = parameters
+        self._is_revised = is_revised
+        self._rows_of_turns: dict[range, list[tuple[torch.Tensor, range]]] = {}
+
+    def _unknown(self, rows: range) -> _Moments:
+        squares = torch.full([len(rows), 1], math.nan, device=self._parameters.device)
+        return _Moments(squares, is_squared=True)
 
     def _moments(self, parameter: torch.Tensor, rows: range) -> _Moments:
+        _, number = self._parameters.of_worker[parameter]
+        group = self._optimizer.param_groups[number]
+        if self._is_revised and _optimizer_kinds.chooses_own_rate(group):
+            return self._unknown(rows)  # Its moments hold that rate, which differs between workers.
         state = self._optimizer.state.get(parameter)
         if not isinstance(state, Mapping):
             state = {}
         for name in _SECOND_MOMENTS:
             if _is_by_row(state.get(name), parameter):
                 matrix = _as_matrix(state[name], rows)
-                _, number = self._parameters.of_worker[parameter]
-                group = self._optimizer.param_groups[number]
                 betas = group.get("betas")
                 steps = state.get("step", group.get("step"))
                 if not isinstance(betas, Sequence) or len(betas) < 2 or steps is None:
@@ -123,8 +134,7 @@ class RowSquares:
         for moment in _first_moments(state, parameter):
             if isinstance(moment, torch.Tensor) and _is_by_row(moment, parameter):
                 return _Moments(_as_matrix(moment, rows), is_squared=False)
-        unknown = torch.full([len(rows), 1], math.nan, device=self._parameters.device)
-        return _Moments(unknown, is_squared=True)
+        return self._unknown(rows)
 
     def of_rows(self, wanted: Sequence[tuple[torch.Tensor, range]]) -> list[torch.Tensor]:
         """Takes parameters, each with rows of this process's shard. What is unknown gives NaN."""
@@ -137,9 +147,16 @@ class RowSquares:
 
     def of_elements(self, elements: range, offsets: Sequence[int]) -> list[torch.Tensor]:
         """Returns them for a range of the flat vector, whose tensors begin at `offsets`."""
-        wanted = []
+        if elements not in self._rows_of_turns:
+            self._rows_of_turns[elements] = self._rows_among(elements, offsets)
+        return self.of_rows(self._rows_of_turns[elements])
+
+    def _rows_among(
+        self, elements: range, offsets: Sequence[int]
+    ) -> list[tuple[torch.Tensor, range]]:
+        wanted: list[tuple[torch.Tensor, range]] = []
         for parameter, offset in zip(self._parameters.params, offsets, strict=True):
             values = local(parameter)
             if rows := rows_within(elements, offset, values, range(count_rows(values))):
                 wanted.append((parameter, rows))
-        return self.of_rows(wanted)
+        return wanted

@@ -9,10 +9,13 @@ from starling._errors import ConfigError
 from starling._loop.plan._options import Options
 
 RECIPE = "methods/slow_link"
+FIRST_REVISION = "methods/slow_link_v1"  # what version 0.6.0 means by RECIPE
 EARLIER_RECIPE = "methods/low_bandwidth"  # that of version 0.5.0
-RECIPES = RECIPE, EARLIER_RECIPE
+REVISIONS = RECIPE, FIRST_REVISION
+RECIPES = *REVISIONS, EARLIER_RECIPE
 INTERVAL = "mixing.every_steps"
 CHOICES = "choice"  # their key in a history, beside the changes of members
+REVISION_KEY = "revision"  # in a history of RECIPE, unless that was made for FIRST_REVISION
 RECIPE_KEY = "recipe"  # in `set`, and in a choice that was not made for EARLIER_RECIPE
 EXACT_AVERAGE_KEY = "exact_average"  # in `set`
 ADAPT_KEY = "adapt"  # in `set`
@@ -39,13 +42,13 @@ class MethodRequest(NamedTuple):
     is_auto: bool = False
     sets_interval: bool = False
     recorded_choices: object = None  # of a history that is replayed
-    follows_run: bool = False  # A checkpoint or the other sites may change the recipe.
+    adoptable: tuple[str, ...] = ()  # the recipes that a checkpoint or other sites may impose
     keeps_average_exact: bool = False
     adapts: bool = True
 
     @property
     def compresses_average(self) -> bool:
-        return self.is_auto and self.method == RECIPE and not self.keeps_average_exact
+        return self.is_auto and self.method in REVISIONS and not self.keeps_average_exact
 
     @property
     def leaves_memory_to_recipe(self) -> bool:
@@ -79,32 +82,65 @@ def _pop_flag(overrides: dict[str, object], key: str, default: bool) -> bool:
     return value
 
 
-def resolve(options: Options) -> MethodRequest:
-    # A config file of that name stays what it was in releases.
-    if options.method != "auto" or os.path.isfile("auto"):
-        return MethodRequest(options.method, options.overrides)
-    if not isinstance(options.overrides, Mapping):
-        return MethodRequest(RECIPE, options.overrides, is_auto=True, follows_run=True)
-    overrides = dict(options.overrides)
+def _revision_of(history: object) -> str:
+    is_unmarked = isinstance(history, Mapping) and history and REVISION_KEY not in history
+    return FIRST_REVISION if is_unmarked else RECIPE
+
+
+def _pop_history(overrides: dict[str, object], own_keys: set[str]) -> Mapping[str, object]:
+    """Returns the history that is replayed, of which `overrides` keeps the engine's part."""
+    history = overrides.get("faults")
+    if not isinstance(history, Mapping):
+        return {}
+    overrides["faults"] = {key: value for key, value in history.items() if key not in own_keys}
+    return history
+
+
+def _check_recipe(recipe: object, method: str, allowed: tuple[str, ...]) -> str:
+    if isinstance(recipe, str) and recipe in allowed:
+        return recipe
+    names = " or ".join(f'"{name}"' for name in allowed)
+    raise ConfigError(f'the recipe of method="{method}" is {names}, not {recipe!r}')
+
+
+def _resolve_named(given: _config.Overrides | None) -> MethodRequest:
+    """A script that names RECIPE may continue or replay a run of an earlier revision."""
+    if not isinstance(given, Mapping):
+        return MethodRequest(RECIPE, given, adoptable=REVISIONS)
+    overrides = dict(given)
+    history = _pop_history(overrides, {REVISION_KEY})
+    recipe = _check_recipe(overrides.pop(RECIPE_KEY, RECIPE), RECIPE, REVISIONS)
+    if recipe != RECIPE:
+        return MethodRequest(recipe, overrides)
+    return MethodRequest(_revision_of(history), overrides, adoptable=REVISIONS)
+
+
+def _resolve_auto(given: _config.Overrides | None) -> MethodRequest:
+    if not isinstance(given, Mapping):
+        return MethodRequest(RECIPE, given, is_auto=True, adoptable=RECIPES)
+    overrides = dict(given)
     recipe = overrides.pop(RECIPE_KEY, None)
     is_exact = _pop_flag(overrides, EXACT_AVERAGE_KEY, False)
     adapts = _pop_flag(overrides, ADAPT_KEY, True)
-    choices = None
-    history = overrides.get("faults")
-    if isinstance(history, Mapping):
-        choices = history.get(CHOICES)
-        overrides["faults"] = {key: value for key, value in history.items() if key != CHOICES}
+    history = _pop_history(overrides, {CHOICES, REVISION_KEY})
+    choices = history.get(CHOICES)
     if recipe is None:
         recipe = _recipe_of_history(choices)
     paths = _paths(overrides)
-    follows_run = recipe is None
+    adoptable: tuple[str, ...] = REVISIONS if recipe == RECIPE else ()
     if recipe is None:
+        adoptable = RECIPES
         recipe = EARLIER_RECIPE if paths & _NEED_EARLIER_RECIPE else RECIPE
-    if not isinstance(recipe, str) or recipe not in RECIPES:
-        raise ConfigError(
-            f'the recipe of method="auto" is "{RECIPE}" or "{EARLIER_RECIPE}", not {recipe!r}'
-        )
+    name = _check_recipe(recipe, "auto", RECIPES)
+    if name == RECIPE:
+        name = _revision_of(history)
     sets_interval = INTERVAL in paths
-    return MethodRequest(
-        recipe, overrides, True, sets_interval, choices, follows_run, is_exact, adapts
-    )
+    return MethodRequest(name, overrides, True, sets_interval, choices, adoptable, is_exact, adapts)
+
+
+def resolve(options: Options) -> MethodRequest:
+    method = options.method
+    # A config file of such a name stays what it was in releases.
+    if method not in ("auto", RECIPE) or os.path.isfile(str(method)):
+        return MethodRequest(method, options.overrides)
+    return (_resolve_auto if method == "auto" else _resolve_named)(options.overrides)

@@ -62,6 +62,11 @@ class Facts:
         return next((float(one[len(prefix) :]) for one in self.fields if one.startswith(prefix)), 0)
 
     @functools.cached_property
+    def is_revised(self) -> bool:
+        """Whether the algorithm is overlapped_diloco in its revision 2."""
+        return self.keeps_local_steps and self.algorithm_number("revision") >= 2
+
+    @functools.cached_property
     def rejects_outliers(self) -> bool:
         limits = map(self.algorithm_number, ("reject_above", "spike_factor"))
         return self.has_outer_step and any(limits)

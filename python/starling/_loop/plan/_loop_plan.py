@@ -14,9 +14,10 @@ from starling._comm._terms import Agreement, Recipes, Term
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import ConfigError
 from starling._gpu import _device
-from starling._loop.model import _parameters
+from starling._loop.model import _embeddings, _parameters
 from starling._loop.model._in_place import InPlaceParameters, InPlaceParametersWithGradients
 from starling._loop.model._inner_optimizer import InnerOptimizer
+from starling._loop.model._optimizer_kinds import is_sgd
 from starling._loop.model._optimizer_set import optimizers_in
 from starling._loop.model._shard_layout import unwrapped_name
 from starling._loop.model._shards import SumOverShards
@@ -49,10 +50,6 @@ def _weight_decays(groups: _parameters.Groups) -> list[float | None]:
 def learning_rate(group: dict[str, Any]) -> float:
     """Returns a group's rate, or an unused 1.0 if the torch optimizer chooses its own rates."""
     return 1.0 if group.get("lr") is None else float(group["lr"])
-
-
-def _is_sgd(optimizer: torch.optim.Optimizer) -> bool:
-    return any("SGD" in kind.__name__ for kind in type(optimizer).__mro__)
 
 
 def _half_types(params: Sequence[torch.Tensor]) -> list[str]:
@@ -159,9 +156,10 @@ class Plan:
             saves_gpu_memory=saves_memory,
             narrow_vectors=False,
             rehearse=mesh.is_first,
-            inner_is_sgd=optimizer is not None and all(map(_is_sgd, optimizers_in(optimizer))),
+            inner_is_sgd=optimizer is not None and all(map(is_sgd, optimizers_in(optimizer))),
             # Few 16-bit weights move in a step, and a message needs many exchanges to carry that.
             keeps_all_errors=parameters.has_half and self.asked.leaves_memory_to_recipe,
+            has_mostly_embeddings=_embeddings.are_most_of(parameters.of_worker, model),
             half_types=_half_types(parameters.params),
             tensors=parameters.for_engine(),
             groups=[
@@ -219,12 +217,12 @@ class Plan:
     def adopt_saved_method(self, saved: str) -> bool:
         """Raises unless state of the method `saved` fits, and returns whether the plan has changed.
 
-        Under method="auto", a run keeps the recipe with which it began.
+        A run keeps the recipe with which it began, if the script leaves that open.
         """
         try:
             self.engine_plan.check_same_method(saved)
         except ConfigError:
-            plans = self._plans_by_recipe() if self.asked.follows_run else {}
+            plans = self._plans_by_recipe(self.asked.adoptable)
             fitting = [recipe for recipe, plan in plans.items() if _has_method(plan, saved)]
             if not fitting:
                 raise
@@ -237,10 +235,10 @@ class Plan:
         self._request["file_or_recipe"] = recipe
         self._plan_in_engine()
 
-    def _plans_by_recipe(self) -> dict[str, _engine.LoopPlan]:
-        """Leaves out the recipes of method="auto" that the script's set= does not fit."""
+    def _plans_by_recipe(self, recipes: Sequence[str]) -> dict[str, _engine.LoopPlan]:
+        """Leaves out the recipes that the script's set= does not fit."""
         plans = {}
-        for recipe in _auto_request.RECIPES:
+        for recipe in recipes:
             request: _engine.PlanRequest = {
                 **self._request,
                 "file_or_recipe": recipe,
@@ -251,12 +249,14 @@ class Plan:
         return plans
 
     def recipes(self) -> Recipes | None:
-        """Returns what lets other sites tell this one which recipe of method="auto" they run."""
-        if not self.asked.is_auto:
+        """Returns what lets other sites tell this one which recipe they run."""
+        asked = self.asked
+        known = _auto_request.RECIPES if asked.is_auto else asked.adoptable
+        if not known:
             return None
-        plans = self._plans_by_recipe().items()
+        plans = self._plans_by_recipe(known).items()
         digests = {recipe: self._digest_of_method(Facts.of(plan)) for recipe, plan in plans}
-        return Recipes(digests, may_change=self.asked.follows_run)
+        return Recipes(digests, asked.adoptable)
 
     def _choose_in_place_class(self) -> type[InPlaceParameters] | None:
         """Returns a class that avoids copying the parameters, if any. It may replan for that."""

@@ -78,7 +78,7 @@ class _MockPeers:
     def wait(self, handle: int) -> None:
         pass
 
-    def update(self, offset: int, x: _device.Buffer, g: _device.Buffer, lr_scale: float) -> None:
+    def update(self, offset: int, x: _device.Buffer, g: _device.Buffer, *scales: float) -> None:
         if self.updates:
             with self._timed():
                 _device.view(x).sub_(_device.view(g), alpha=1e-3)
