@@ -1,4 +1,4 @@
-"""Lion and Muon in plain PyTorch, as a script would bring them."""
+"""Lion, Muon and Prodigy in plain PyTorch, as a script would bring them."""
 
 from collections.abc import Iterable, Iterator
 
@@ -50,3 +50,36 @@ class Muon(_WithMomentum):
             momentum.mul_(0.95).add_(parameter.grad)
             update = _orthogonalized(parameter.grad.add(momentum, alpha=0.95))
             parameter.sub_(update, alpha=0.2 * lr * max(parameter.shape) ** 0.5)
+
+
+class Prodigy(torch.optim.Optimizer):
+    """Adam, times a growing estimate d of the distance to go (Mishchenko and Defazio, 2024)."""
+
+    def __init__(self, parameters: Iterable[nn.Parameter], lr: float) -> None:
+        super().__init__(parameters, {"lr": lr, "d": 1e-6, "numerator": 0.0})
+
+    @torch.no_grad()
+    def step(self) -> None:
+        (group,) = self.param_groups
+        distance = group["d"]
+        weight = group["lr"] * distance**2
+        decay = 0.999**0.5
+        group["numerator"] *= decay
+        denominator = 0.0
+        for parameter in group["params"]:
+            state = self.state[parameter]
+            if not state:
+                state["first"] = parameter.clone()
+                for name in "exp_avg", "exp_avg_sq", "sum_of_gradients":
+                    state[name] = torch.zeros_like(parameter)
+            gradient = parameter.grad
+            group["numerator"] += weight * (gradient * (state["first"] - parameter)).sum().item()
+            state["sum_of_gradients"].mul_(decay).add_(gradient, alpha=weight)
+            denominator += state["sum_of_gradients"].abs().sum().item()
+            scaled = distance * gradient
+            state["exp_avg"].lerp_(scaled, 0.1)
+            state["exp_avg_sq"].lerp_(scaled.square(), 0.001)
+            root = state["exp_avg_sq"].sqrt().add_(1e-8 * distance)
+            parameter.addcdiv_(state["exp_avg"], root, value=-group["lr"] * distance)
+        if denominator > 0:
+            group["d"] = max(distance, group["numerator"] / denominator)

@@ -76,3 +76,10 @@ class Baselines:
             doublings += 1
         share = (alone(doublings) - loss) / (alone(doublings) - alone(doublings + 1))
         return 2 ** (doublings + min(max(share, 0), 1))
+
+
+class BaselinesAtOneRate(Baselines):
+    """The same, with the task's own rate for every length of run."""
+
+    def rate(self, workers: int, steps: int) -> float:
+        return self._first_rate

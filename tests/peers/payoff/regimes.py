@@ -3,6 +3,7 @@
     PYTHON -m tests.peers.payoff.regimes --data=DATA [--all] [--seeds 1 2 3]
         [--methods methods/slow_link 'methods/diloco,algorithm.config.outer_lr=0.3']
         [--cells languages/2/2 long/4/32]
+    PYTHON -m tests.peers.payoff.regimes --data=DATA --ordinary [linear_probe recommender]
 
 A cell is task/workers/interval, and its link affords one bit per weight in each interval. The
 method has all-reduce's best learning rate. Workers are processes on loopback, so a method that does
@@ -15,6 +16,9 @@ not overlap its exchanges looks better than it is.
 The one worker has all labs' data, and its own best rate for each length of run. A seed changes a
 cell by about 8 points, so judge by three seeds or by the mean. Runs that --results holds are not
 repeated, so name a new file after a change to Starling.
+
+--ordinary runs the suite of ordinary programs in place of these cells (ordinary_suite.py). Its
+columns are the speed-ups for workers/interval, and the runs with a rejection or a warning.
 """
 
 import argparse
@@ -23,6 +27,8 @@ import runpy
 from pathlib import Path
 from statistics import fmean
 
+from tests.peers.payoff import ordinary_suite
+from tests.peers.payoff.ordinary_programs import PROGRAMS
 from tests.peers.payoff.regime_baselines import Baselines
 from tests.peers.payoff.regime_tasks import CELLS, MORE_CELLS, TASKS
 from tests.peers.payoff.runs import Cell, train_missing
@@ -48,6 +54,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--methods", nargs="+", default=["methods/slow_link"], help="each with any ,path=value")
     add("--cells", nargs="+", type=parse_cell, help=f"with the tasks {' '.join(TASKS)}")
     add("--all", action="store_true", help="20 cells in place of 8")
+    add("--ordinary", nargs="*", choices=PROGRAMS, help="these programs, or else all")
     add("--seeds", nargs="+", type=int, default=[1])
     add("--task_file", help="a Python file whose TASKS can be named too")
     add("--fashion", type=Path, default="/usr/share/datasets/fashion-mnist")
@@ -85,6 +92,10 @@ def measure(
 def main() -> None:
     args = parse_arguments()
     configure_torch()
+    if args.ordinary is not None:
+        for method in args.methods:
+            ordinary_suite.run(args, method)
+        return
     classes = TASKS | (runpy.run_path(args.task_file)["TASKS"] if args.task_file else {})
     cells = args.cells or [*map(parse_cell, CELLS + MORE_CELLS if args.all else CELLS)]
     tasks = {name: classes[name](args) for name in {cell.task for cell in cells}}

@@ -1,6 +1,7 @@
 """Trains runs with workers on loopback, and keeps their results in a file of JSON lines."""
 
 import json
+import os
 import tempfile
 import time
 import warnings
@@ -64,22 +65,30 @@ def _measure(task: Task, run: Run, rank: int) -> dict[str, Any]:
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always")
         if run.method in BASELINES:
-            net, sent = train(task, lr, run.seed, range(run.workers))
+            net, costs = train(task, lr, run.seed, range(run.workers))
         else:
-            net, sent = train(task, lr, run.seed, [rank], _parse_method(run))
+            net, costs = train(task, lr, run.seed, [rank], _parse_method(run))
+    alarms = [None] * run.processes
+    dist.all_gather_object(alarms, (costs.rejections, [str(one.message) for one in caught]))
+    rejections, texts = zip(*alarms, strict=True)
     if rank != 0:
         return {}
+    if any(rejections):
+        print(f"in {run}, the workers were rejected {rejections} times", flush=True)
     weights = sum(tensor.numel() for tensor in net.parameters() if tensor.requires_grad)
     allreduce_bytes = 8 * (run.workers - 1) / run.workers * task.steps * weights
     return {
         "loss": round(evaluate(task, net), 5),
-        "traffic": round(sent / (allreduce_bytes or 1), 8),
+        "traffic": round(costs.bytes_sent / (allreduce_bytes or 1), 8),
         "seconds": round(run.processes * (time.process_time() - begin), 1),
-        "warnings": sorted({str(warning.message) for warning in caught}),
+        "rejections": sum(rejections),
+        "warnings": sorted(set().union(*texts)),
     }
 
 
 def _work(rank: int, store: str, tasks: dict[str, Task], runs: list[Run], path: Path) -> None:
+    # With more workers than cores, a thread of gloo that preempts others only spins.
+    os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
     dist.init_process_group("gloo", store, rank=rank, world_size=runs[0].processes)
     for run in runs:
         figures = _measure(tasks[run.task], run, rank)

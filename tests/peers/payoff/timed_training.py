@@ -10,7 +10,7 @@ import torch
 from torch.nn.utils import parameters_to_vector
 
 from tests.peers.payoff.emulated_gpu import EmulatedGpu, blocked_seconds
-from tests.peers.payoff.training import Task, batches
+from tests.peers.payoff.training import Task
 
 _SNAPSHOTS = 24
 _BACKWARD_SHARE = 2 / 3  # of a step
@@ -71,7 +71,7 @@ class TimedTraining:
         plan = self.plan
         task = plan.task
         inputs, targets = task.train
-        indices = batches(task, plan.steps, plan.seed, self.site, plan.has_all_sources)
+        indices = task.rows(plan.steps, plan.seed, self.site, plan.has_all_sources)
         hidden_steps = 0.0
         for step in steps:
             if self._begin is None:

@@ -4,7 +4,7 @@ import math
 import os
 import statistics
 from collections.abc import Iterable, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import torch
 import torch._dynamo  # Optimizers import it, which is slow and so must precede the forks.
@@ -41,6 +41,17 @@ class Task:
     def loss(self, output: torch.Tensor, target: torch.Tensor) -> torch.Tensor:
         return F.cross_entropy(output, target.flatten())
 
+    def test_loss(self, output: torch.Tensor, target: torch.Tensor) -> torch.Tensor:
+        return self.loss(output, target)
+
+    def rows(self, steps: int, seed: int, rank: int, has_all: bool) -> torch.Tensor:
+        """Returns the indices of a worker's examples by step, from all sources or from its own."""
+        sources = 1 if has_all else self.sources
+        size = len(self.train[0]) // sources
+        generator = torch.Generator().manual_seed(1000 * seed + rank)
+        rows = torch.randint(size, (steps, self.batch), generator=generator)
+        return rows + size * (rank % sources)
+
 
 def configure_torch() -> None:
     """Gives each process one thread, and keeps gloo on loopback."""
@@ -50,18 +61,17 @@ def configure_torch() -> None:
     torch.backends.mkldnn.enabled = False  # It is slower on small tensors.
 
 
-def batches(task: Task, steps: int, seed: int, rank: int, has_all: bool = True) -> torch.Tensor:
-    """Returns the indices of a worker's examples by step, from all sources or from its own."""
-    sources = 1 if has_all else task.sources
-    size = len(task.train[0]) // sources
-    generator = torch.Generator().manual_seed(1000 * seed + rank)
-    return torch.randint(size, (steps, task.batch), generator=generator) + size * (rank % sources)
+class Costs(NamedTuple):
+    """What a method has cost one worker."""
+
+    bytes_sent: int = 0
+    rejections: int = 0
 
 
 def train(
     task: Task, lr: float, seed: int, ranks: Sequence[int] = (0,), method: Method | None = None
-) -> tuple[nn.Module, int]:
-    """Returns the model and the bytes sent. The batches of several `ranks` give DDP's result."""
+) -> tuple[nn.Module, Costs]:
+    """Returns the trained model. The batches of several `ranks` give DDP's result."""
     torch.manual_seed(seed)
     net = task.net()
     model = net
@@ -71,7 +81,7 @@ def train(
     optimizers = task.optimizers(net, lr)
     inputs, targets = task.train
     is_alone = len(ranks) == 1 and not method
-    indices = torch.cat([batches(task, task.steps, seed, rank, is_alone) for rank in ranks], 1)
+    indices = torch.cat([task.rows(task.steps, seed, rank, is_alone) for rank in ranks], 1)
     for step, rows in enumerate(indices):
         loss = task.loss(model(inputs[rows]), targets[rows])
         loss.backward()
@@ -80,23 +90,18 @@ def train(
             optimizer.step()
             optimizer.zero_grad()
     if not method:
-        return net, 0
-    sent = model.bytes_sent
-    if rejections := model.metrics().get(f"rejections/{model.worker}"):
-        print(
-            f"worker {model.worker} of {type(task).__name__} was rejected {rejections} times",
-            flush=True,
-        )
+        return net, Costs()
+    costs = Costs(model.bytes_sent, int(model.metrics().get(f"rejections/{model.worker}", 0)))
     model.average()
     model.close()
-    return net, sent
+    return net, costs
 
 
 @torch.no_grad()
 def evaluate(task: Task, net: nn.Module) -> float:
     inputs, targets = task.test
     net.eval()
-    return task.loss(net(inputs), targets).item()
+    return task.test_loss(net(inputs), targets).item()
 
 
 def search_rates(task: Task, workers: int, seeds: Sequence[int]) -> dict[float, float]:
