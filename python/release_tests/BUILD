@@ -54,6 +54,7 @@ FRAMEWORK_SITES = [
     "combinations_test.py",
     "framework_defaults_test.py",
     "framework_labs_test.py",
+    "framework_nodes_test.py",
     "framework_sites_test.py",
     "moves_test.py",
     "sharded_frameworks_test.py",

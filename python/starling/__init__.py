@@ -32,6 +32,7 @@ _MODULES: dict[str, str] = {
     "lightning": "lightning",
     "load": "results",
     "methods": "methods",
+    "node_group": "_comm._node_group",
     "sweep": "runs",
     "topology": "topologies",
     "train": "runs",

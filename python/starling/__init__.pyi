@@ -3,6 +3,7 @@ from starling import fabric as fabric
 from starling import hf as hf
 from starling import lightning as lightning
 from starling import methods as methods
+from starling._comm._node_group import node_group as node_group
 from starling._errors import ConfigError as ConfigError
 from starling._errors import Error as Error
 from starling._errors import RunError as RunError

@@ -4,13 +4,14 @@ import contextlib
 import functools
 import os
 from collections.abc import Callable, Iterator, Sequence
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast
 
 import torch
 import transformers
 from transformers.trainer_utils import get_last_checkpoint
 
 from starling import _config, _loader_workers, _torch_internals, _worker_files
+from starling._comm._node_group import group_of_node
 from starling._comm._script_collectives import leave_to_adapter, warn_of_option
 from starling._errors import ConfigError
 from starling._frameworks import _accelerate_fsdp, _hf_checkpoints
@@ -71,7 +72,7 @@ _SITE_EXPECTS = [
 def _warn_of_options_that_synchronize(trainer: "Trainer") -> None:
     leave_to_adapter("_maybe_log_save_evaluate", "_track_num_input_tokens")
     args = trainer.args
-    facts = TrainingHandle(trainer._optimizer()).facts
+    facts = TrainingHandle(trainer._running()).facts
     if facts.every_steps == 1 or facts.workers == 1 or args.process_index > 0:
         return
     options = {
@@ -108,7 +109,7 @@ class _StarlingCallback(transformers.TrainerCallback):
     def on_train_begin(self, *_: object, train_dataloader: object = None, **__: object) -> None:
         trainer = self._trainer
         if trainer._site_loop is None:
-            warn_if_dispatched(trainer.accelerator, train_dataloader, [trainer._optimizer()])
+            warn_if_dispatched(trainer.accelerator, train_dataloader, [trainer._running()])
             _warn_of_options_that_synchronize(trainer)
         for callback in trainer.callback_handler.callbacks:
             # enable_jit_checkpoint's callback would save whenever its own process sees the signal.
@@ -126,7 +127,7 @@ class _StarlingCallback(transformers.TrainerCallback):
         **_: object,
     ) -> None:
         trainer = self._trainer
-        stopper = trainer._site_loop.elastic_loop if trainer._site_loop else trainer._optimizer()
+        stopper = trainer._site_loop.elastic_loop if trainer._site_loop else trainer._running()
         if not (stopper and stopper.should_stop(lambda: manager.is_checkpoint_requested)):
             return
         # An evaluation of this step may find the best model, which must then be saved as such.
@@ -159,7 +160,7 @@ class _StarlingCallback(transformers.TrainerCallback):
         run = self._trainer.starling
         if run is None or self._trainer._options.get("legacy"):
             return
-        if isinstance(run, Optimizer):
+        if not self._trainer._site_loop:
             run.average()
         self._trainer._final_edits = CallbackEdits(run)
 
@@ -178,6 +179,7 @@ class Trainer(transformers.Trainer):
     Args:
         method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
         set: Overrides by path, such as `{"mixing.every_steps": 100}`.
+        group: "node" makes a worker of each node, with DDP inside. Without it each process is one.
         legacy: As for `starling.Optimizer`. `train` then leaves each worker its own model.
         site: A folder of `starling sites`. The job is then one worker, with DDP or FSDP2 inside.
             Its checkpoints hold the average only in steps that evaluate, and at the end.
@@ -201,14 +203,15 @@ class Trainer(transformers.Trainer):
             differ from the others' or from those of its checkpoint. With False it only warns.
 
     Attributes:
-        starling: The `starling.Optimizer`, or with `site` the `starling.DataParallel`, once
-            training has begun.
+        starling: The `starling.Optimizer`, or with `site` or `group` the `starling.DataParallel`,
+            once training has begun.
     """
 
     model: torch.nn.Module
     optimizer: Any
     starling: Optimizer | DataParallel | None = None
     _site_loop: TrainerSiteLoop | None = None
+    _wraps_model = False  # in DataParallel, where a worker runs DDP inside
     _averages_tokens_in_worker = False
     _until_saved: contextlib.ExitStack | None = None  # It spans a checkpoint and its callbacks.
     _final_edits: CallbackEdits | None = None
@@ -219,6 +222,7 @@ class Trainer(transformers.Trainer):
         *arguments: Any,
         method: _config.Config,
         set: _config.Overrides | None = None,
+        group: Literal["node"] | None = None,
         legacy: bool = False,
         site: str | os.PathLike[str] | None = None,
         run_name: str | None = None,
@@ -237,6 +241,7 @@ class Trainer(transformers.Trainer):
         super().__init__(*arguments, **options)
         starling_options = {
             "set": set,
+            "group": group,
             "legacy": legacy,
             "site": site,
             "run_name": run_name,
@@ -272,7 +277,20 @@ class Trainer(transformers.Trainer):
                 model = self.accelerator.unwrap_model(self.model, keep_torch_compile=False)
                 site.set_unsaved_weights(_unsaved_weights(model))
         self._refuse_unsupported()
+        self._wraps_model = site is not None
+        if options.get("group") == "node" and not site:
+            self._group_by_node()
         self.callback_handler.callbacks.insert(0, _StarlingCallback(self))
+
+    def _group_by_node(self) -> None:
+        if self.is_fsdp_enabled:
+            raise ConfigError(
+                'with FSDP2, leave out group="node", and set the dp_replicate_size of the '
+                "parallelism_config to the number of nodes"
+            )
+        if self._options.pop("legacy", False):
+            raise ConfigError('legacy=True does not go with group="node"')
+        self._wraps_model = group_of_node(self.args.device).size() > 1
 
     def _refuse_unsupported(self) -> None:
         _accelerate_fsdp.check(self.accelerator, is_site=self._site_loop is not None)
@@ -295,19 +313,29 @@ class Trainer(transformers.Trainer):
         super().create_accelerator_and_postprocess()
         self._bypass_ddp()
 
-    def _wrap_for_site(
-        self, site: Site, prepare_model: Callable[..., torch.nn.Module]
-    ) -> torch.nn.Module:
+    def _wrap(self, prepare_model: Callable[..., torch.nn.Module]) -> torch.nn.Module:
         wrappers: list[DataParallel] = []
         # After an evaluate() or another Trainer, Accelerate would return the model as it is.
         if self.model.__dict__.pop("_is_accelerate_prepared", False):
             self.accelerator.unwrap_model(self.model, keep_fp32_wrapper=False)
         with in_place_of_ddp(wrappers, method=self._method, **self._options):
             model = prepare_model(self.model, device_placement=False)
-        if wrappers:
+        if wrappers and self._site_loop:
             self.starling = wrappers[0]
-            site.attach(wrappers[0])
+            self._site_loop.site.attach(wrappers[0])
+        elif wrappers:
+            self._start(wrappers[0])
         return model
+
+    def _start(self, run: Optimizer | DataParallel) -> None:
+        """Trains with `run` in one job."""
+        TrainingHandle(run).refuse_timed_intervals()
+        self.starling = run
+        # Counting the tokens of all workers would make them wait for each other in every step.
+        if not TrainingHandle(run).facts.workers_are_equal:
+            has_groups = self.is_fsdp_enabled or self._wraps_model
+            self._averages_tokens_in_worker |= has_groups and self.args.average_tokens_across_devices
+            self.args.average_tokens_across_devices = False
 
     def _start_after_sharding(self) -> None:
         """Starts the method after FSDP2, which replaces the optimizer's parameters."""
@@ -342,21 +370,25 @@ class Trainer(transformers.Trainer):
             evaluation_mode: bool = False,
             **_: object,
         ) -> torch.nn.Module:
-            if self._site_loop and model is self.model and not evaluation_mode:
-                return self._wrap_for_site(self._site_loop.site, original_prepare)
+            if self._wraps_model and model is self.model and not evaluation_mode:
+                return self._wrap(original_prepare)
             placement = False if model is self.model else device_placement
             return original_prepare(model, device_placement=placement, evaluation_mode=True)
 
         self.accelerator.prepare_model = prepare_model
         self.accelerator.no_sync = lambda model: (
-            original_no_sync(model) if self._site_loop else self._optimizer().no_sync()
+            original_no_sync(model) if self._wraps_model else self._optimizer().no_sync()
         )
 
+    def _running(self) -> Any:
+        """Returns the wrapper that runs the method."""
+        return self.starling if self._wraps_model else self._optimizer()
+
     def _optimizer(self) -> Any:
-        """Returns Starling's wrapper of the Trainer's optimizer, or at a site the bare one."""
+        """Returns Starling's wrapper of the Trainer's optimizer, unless the model has one."""
         optimizer = self.starling
         inner = unwrapped_optimizer(self.optimizer)
-        if self._site_loop:
+        if self._wraps_model:
             return inner
         if optimizer is not None and (
             inner is optimizer or inner is TrainingHandle(optimizer).inner_optimizer
@@ -365,27 +397,20 @@ class Trainer(transformers.Trainer):
         if optimizer is not None:
             optimizer.close()
         optimizer = Optimizer(self.model, self._method, inner, **self._options)
-        TrainingHandle(optimizer).refuse_timed_intervals()
-        self.starling = optimizer
+        self._start(optimizer)
         if self.optimizer is inner:
             self.optimizer = optimizer
         elif self._options.get("legacy"):  # The torch optimizer's own step() would not mix.
             self.optimizer.optimizer = optimizer
-        # Counting the tokens of all workers would make them wait for each other in every step.
-        if not TrainingHandle(optimizer).facts.workers_are_equal:
-            self._averages_tokens_in_worker |= (
-                self.is_fsdp_enabled and self.args.average_tokens_across_devices
-            )
-            self.args.average_tokens_across_devices = False
         return optimizer
 
     def get_batch_samples(self, *arguments: Any, **options: Any) -> Any:
         batches, tokens = super().get_batch_samples(*arguments, **options)
         if self._averages_tokens_in_worker and tokens is not None:
-            group = self._options["group"]
+            group = group_of_node(self.args.device) if self._wraps_model else self._options["group"]
             total = torch.as_tensor(tokens, device=self.args.device)
             torch.distributed.all_reduce(total, group=group)
-            tokens = total / group.size()  # FSDP2 divides the gradient by as many.
+            tokens = total / group.size()  # FSDP2 and DDP divide the gradient by as many.
         return batches, tokens
 
     def create_optimizer(self, *arguments: Any, **options: Any) -> torch.optim.Optimizer:
@@ -500,6 +525,10 @@ class Trainer(transformers.Trainer):
             self.starling.close()
             self.optimizer = TrainingHandle(self.starling).inner_optimizer
             self.starling = None
+        elif self.starling is not None and not self._site_loop:
+            self.starling.close()
+            self.model_wrapped = self.model
+            self.starling = None
 
     def _torch_optimizer(self) -> torch.optim.Optimizer:
         optimizer = self._optimizer()
@@ -547,7 +576,7 @@ class Trainer(transformers.Trainer):
                     load_plain()
                 _hf_checkpoints.load_scheduler(self, checkpoint)
         if not (has_method or self._site_loop):  # A site's method starts with its loop.
-            TrainingHandle(self._optimizer()).start_at(_hf_checkpoints.saved_step(checkpoint))
+            TrainingHandle(self._running()).start_at(_hf_checkpoints.saved_step(checkpoint))
 
 
 def attach(trainer: _T, method: _config.Config, **options: Any) -> _T:

@@ -2,7 +2,6 @@
 
 import copy
 import datetime
-import os
 import secrets
 import time
 import weakref
@@ -13,6 +12,7 @@ import torch
 import torch.distributed as dist
 
 from starling import _torch_internals
+from starling._comm import _nodes
 from starling._comm._store import JobStore
 from starling._comm._terms import Agreement, Term
 from starling._errors import ConfigError, RunError
@@ -28,6 +28,14 @@ _starling_groups: "weakref.WeakSet[dist.ProcessGroup]" = weakref.WeakSet()
 
 def groups_of_script() -> list["dist.ProcessGroup"]:
     return [group for group in _torch_internals.process_groups() if group not in _starling_groups]
+
+
+def check_distributed() -> None:
+    if not (dist.is_available() and dist.is_initialized()):
+        raise ConfigError(
+            "Starling needs torch.distributed: start the script with torchrun, and "
+            "call init_process_group() first"
+        )
 
 
 def ranks_of(group: object) -> list[int]:
@@ -73,7 +81,7 @@ class _ProcessInfo(NamedTuple):
     """What each process reports to the others when they construct a mesh."""
 
     worker_ranks: tuple[int, ...]
-    processes_per_node: int
+    place: _nodes.Place
     token: str  # random; that of the first process identifies the mesh
     started: int  # in ns since the epoch
     on_gpu: bool
@@ -92,11 +100,7 @@ class WorkerMesh:
         device: torch.device,
         among: "dist.ProcessGroup | None" = None,
     ) -> None:
-        if not (dist.is_available() and dist.is_initialized()):
-            raise ConfigError(
-                "Starling needs torch.distributed: start the script with torchrun, and "
-                "call init_process_group() first"
-            )
+        check_distributed()
         self.rank: int = dist.get_rank()
         self.ranks = ranks_of(among) if among else list(range(dist.get_world_size()))
         self.is_first = self.rank == self.ranks[0]
@@ -108,7 +112,7 @@ class WorkerMesh:
         def describe_process() -> _ProcessInfo:
             return _ProcessInfo(
                 worker_ranks=(self.rank,) if group is None else tuple(ranks_of(group)),
-                processes_per_node=int(os.environ.get("LOCAL_WORLD_SIZE", dist.get_world_size())),
+                place=_nodes.Place.of_process(),
                 token=secrets.token_hex(8),
                 started=time.time_ns(),
                 on_gpu=_device.is_gpu(device),
@@ -143,14 +147,21 @@ class WorkerMesh:
         # Both can be true, because gloo connects processes of either kind.
         self.has_gpus = any(process.on_gpu for process in processes)
         self.has_cpus = not all(process.on_gpu for process in processes)
-        # All use the first process's number, so that they make the same plan.
-        processes_per_node = processes[0].processes_per_node
-        if among is not None:
-            nodes = [rank // processes_per_node for rank in self.ranks]
-            processes_per_node = nodes.count(nodes[0])
+        places = {rank: one.place for rank, one in zip(self.ranks, processes, strict=True)}
+        self.are_nodes_declared = processes[0].place.processes > 0  # by LOCAL_WORLD_SIZE
         self.workers_per_node = max(
-            1, min(self.workers, processes_per_node // len(self.peer_groups))
+            1, min(self.workers, self._processes_per_node(places) // len(self.peer_groups))
         )
+        own_place = places[self.rank]
+        self.processes_on_node = own_place.processes or [*places.values()].count(own_place)
+
+    def _processes_per_node(self, places: dict[int, _nodes.Place]) -> int:
+        if not self.are_nodes_declared:
+            return _nodes.consecutive_ranks_per_node(places)
+        # All use the first process's number, so that they make the same plan.
+        declared = places[self.ranks[0]].processes
+        nodes = [rank // declared for rank in self.ranks]
+        return nodes.count(nodes[0])
 
     def for_trial(self) -> "WorkerMesh":
         """Returns the mesh as worker 0 of at least two sees it, for a plan that sends nothing."""

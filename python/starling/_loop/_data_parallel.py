@@ -4,7 +4,7 @@ import contextlib
 import dataclasses
 import os
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, NoReturn, cast
+from typing import TYPE_CHECKING, Any, Literal, NoReturn, cast
 
 import torch
 from torch.nn.parallel import DistributedDataParallel
@@ -18,11 +18,11 @@ from starling._loop._per_optimizer import PerOptimizerTrainings
 from starling._loop._training import Training
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._wrapped import AllReduceTrainings, DataParallelTrainings
-from starling._loop.engine import _membership
 from starling._loop.engine._session import Session
 from starling._loop.model._hooks import not_compiled, not_compiled_itself
 from starling._loop.model._parameters import is_sharded
 from starling._loop.plan._options import Options
+from starling._loop.plan._worker_group import group_of
 from starling._loop.stepping._overlap import GradientsOnlyMode
 
 if TYPE_CHECKING:
@@ -67,8 +67,9 @@ class DataParallel(TrainingMixin, _torch_internals.ReducerlessDDP):
         *arguments: DDP's, from `device_ids` on.
         method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
         set: Overrides by path, such as `{"mixing.every_steps": 100}`.
-        group: The ProcessGroup or DeviceMesh of the processes that form one worker. They run DDP
-            among themselves, unless `fully_shard` has sharded the module over them.
+        group: The ProcessGroup or DeviceMesh of the processes that form one worker, or "node" for
+            those of a node. They run DDP among themselves, unless `fully_shard` has sharded the
+            module over them.
         site: As for `starling.Optimizer`.
         run_name: As for `starling.Optimizer`.
         offload: As for `starling.Optimizer`.
@@ -93,7 +94,7 @@ class DataParallel(TrainingMixin, _torch_internals.ReducerlessDDP):
         *arguments: Any,
         method: _config.Config,
         set: _config.Overrides | None = None,
-        group: "ProcessGroup | DeviceMesh | None" = None,
+        group: "ProcessGroup | DeviceMesh | Literal['node'] | None" = None,
         site: str | os.PathLike[str] | None = None,
         run_name: str | None = None,
         offload: bool | None = None,
@@ -130,8 +131,8 @@ class DataParallel(TrainingMixin, _torch_internals.ReducerlessDDP):
         self._input_device = _ddp_arguments.input_device(module, self.device_ids)
         sharded = any(map(is_sharded, module.parameters()))
         in_group = module
-        has_explicit_group = group is not None
-        group = _membership.group_of(module, group, site)
+        has_explicit_group = group is not None and group != "node"
+        group = group_of(module, group, site)
         if group is not None and not sharded and len(ranks_of(group)) > 1:
             if not isinstance(module, DistributedDataParallel):
                 ddp_options["process_group"] = _ddp_arguments.process_group_of(group)

@@ -89,7 +89,7 @@ def process_group_of(group: "ProcessGroup | DeviceMesh") -> "ProcessGroup":
 
 def mixing_group(
     ddp_options: dict[str, Any],
-    group: "ProcessGroup | DeviceMesh | None",
+    group: "ProcessGroup | DeviceMesh | str | None",
     site: str | os.PathLike[str] | None,
 ) -> "ProcessGroup | None":
     """Returns the process group whose processes mix, or None if all do."""
@@ -110,6 +110,10 @@ def mixing_group(
         raise ConfigError(
             "a part of the job can mix only as a ProcessGroup or a DeviceMesh of one dimension, "
             "and not over MPI"
+        )
+    if group == "node":
+        raise ConfigError(
+            'group="node" takes no process_group=; give group= the ProcessGroup of each worker'
         )
     if group is not None and not set(ranks_of(group)) <= set(ranks_of(mixing)):
         raise ConfigError(

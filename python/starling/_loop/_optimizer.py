@@ -4,7 +4,7 @@ import contextlib
 import os
 import types
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import TYPE_CHECKING, Any, NoReturn, SupportsIndex
+from typing import TYPE_CHECKING, Any, Literal, NoReturn, SupportsIndex
 
 import torch
 
@@ -15,11 +15,11 @@ from starling._loop._legacy import LegacyTraining
 from starling._loop._training import Training
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._trainings import Trainings
-from starling._loop.engine import _membership
 from starling._loop.engine._session import Session
 from starling._loop.model import _optimizer_patch
 from starling._loop.model._hooks import not_compiled
 from starling._loop.plan._options import Options
+from starling._loop.plan._worker_group import group_of
 from starling._torch_internals import SCALER_ATTRIBUTES
 
 if TYPE_CHECKING:
@@ -57,7 +57,8 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         params: Without `inner`: the parameters to train, or groups with `lr` and `weight_decay`.
         set: Overrides by path, such as `{"mixing.every_steps": 100}`.
         group: The ProcessGroup or DeviceMesh of the processes that form one worker, and run DDP or
-            FSDP2 among themselves. Without it each process is a worker.
+            FSDP2 among themselves. "node" stands for `starling.node_group()`. Without it each
+            process is a worker.
         site: A folder of `starling sites`. The whole job is then one worker of a run across sites,
             which may die, return and join. The loop must go over `steps`.
         run_name: The name of that run, equal at all sites. It tells a new run from a restart.
@@ -102,7 +103,7 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         *,
         params: Iterable[torch.Tensor | tuple[str, torch.Tensor] | dict[str, Any]] | None = None,
         set: _config.Overrides | None = None,
-        group: "ProcessGroup | DeviceMesh | None" = None,
+        group: "ProcessGroup | DeviceMesh | Literal['node'] | None" = None,
         site: str | os.PathLike[str] | None = None,
         run_name: str | None = None,
         offload: bool | None = None,
@@ -117,7 +118,7 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         options = Options(
             method,
             set,
-            _membership.group_of(model, group, site),
+            group_of(model, group, site),
             site=site,
             run_name=run_name,
             offload=offload,

@@ -1,13 +1,10 @@
 """The interface to the set of workers that train together, and its form for a fixed group."""
 
 import abc
-import os
 from collections.abc import Callable
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import torch
-import torch.distributed as dist
-from torch.nn.parallel import DistributedDataParallel
 
 from starling import _engine
 from starling._comm._communicator import Communicator
@@ -17,29 +14,8 @@ from starling._engine_callbacks import Transport
 from starling._loop.lanes._exchange_layout import ExchangeLayout
 from starling._loop.lanes._interfaces import Agent
 from starling._loop.lanes._lanes import Lanes, LocalLane
-from starling._loop.model._parameters import is_sharded
 from starling._loop.plan._loop_plan import Plan
 from starling._loop.plan._options import Options
-
-if TYPE_CHECKING:
-    from torch.distributed import ProcessGroup
-    from torch.distributed.device_mesh import DeviceMesh
-
-
-def group_of(
-    model: object, group: "ProcessGroup | DeviceMesh | None", site: str | os.PathLike[str] | None
-) -> "ProcessGroup | DeviceMesh | None":
-    """Returns the processes that form this worker. At a site they are the whole job."""
-    if site is None or group is not None or not (dist.is_available() and dist.is_initialized()):
-        return group
-    roots = model if isinstance(model, list | tuple) else [model]
-    modules = [m for root in roots if isinstance(root, torch.nn.Module) for m in root.modules()]
-    is_wrapped = any(
-        isinstance(module, DistributedDataParallel)
-        or any(map(is_sharded, module.parameters(recurse=False)))
-        for module in modules
-    )
-    return dist.group.WORLD if is_wrapped or dist.get_world_size() > 1 else None
 
 
 class StopRequest(NamedTuple):

@@ -42,10 +42,9 @@ _UNDEFINED = (
 )
 
 
-def _share_cores() -> None:
+def _share_cores(processes: int) -> None:
     """Divides a machine's cores among the job's processes, unless each has cores of its own."""
-    processes = os.environ.get("LOCAL_WORLD_SIZE", "")
-    share = (os.cpu_count() or 1) // max(1, int(processes) if processes.isdecimal() else 1)
+    share = (os.cpu_count() or 1) // processes
     _engine.set_most_sweep_threads(max(1, min(share, len(os.sched_getaffinity(0)))))
 
 
@@ -91,7 +90,7 @@ class Session:
         self.mesh.check_agreement(plan)
         self.mixes_sgd_with_others = self._compare_optimizers()
         self._placement = StatePlacement(device)
-        _share_cores()
+        _share_cores(self.mesh.processes_on_node)
         membership_class = ElasticMembership if self.facts.is_elastic else FixedMembership
         self.membership: Membership = membership_class(self.mesh, options, self.plan)
 

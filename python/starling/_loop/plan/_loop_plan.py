@@ -103,6 +103,7 @@ class Plan:
         also: Collection[str] = (),
         asked: _auto_request.MethodRequest | None = None,
     ) -> None:
+        self._mesh = mesh
         self._options = options
         self.worker, sites = _worker_and_site_count(mesh, options)
         self.listed_workers = sites or mesh.workers
@@ -222,6 +223,8 @@ class Plan:
         try:
             self.engine_plan.check_same_method(saved)
         except ConfigError:
+            if self._adopt_single_node(saved):
+                return True
             plans = self._plans_by_recipe(self.asked.adoptable)
             fitting = [recipe for recipe, plan in plans.items() if _has_method(plan, saved)]
             if not fitting:
@@ -229,6 +232,19 @@ class Plan:
             self.adopt_recipe(fitting[0])
             return True
         return False
+
+    def _adopt_single_node(self, saved: str) -> bool:
+        """Without LOCAL_WORLD_SIZE, as under srun, version 0.6.0 counts all nodes as one."""
+        if self._mesh.are_nodes_declared:
+            return False
+        request: _engine.PlanRequest = {**self._request, "workers_per_node": self._mesh.workers}
+        try:
+            _engine.LoopPlan(**request).check_same_method(saved)
+        except ConfigError:
+            return False
+        self._request = request
+        self._plan_in_engine()
+        return True
 
     def adopt_recipe(self, recipe: str) -> None:
         self.asked = self.asked.with_recipe(recipe)

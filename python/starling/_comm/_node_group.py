@@ -1,0 +1,38 @@
+"""The process group of a node, which group="node" makes a worker."""
+
+import weakref
+
+import torch
+import torch.distributed as dist
+
+from starling._comm import _nodes
+from starling._comm._worker_mesh import check_distributed, gather
+
+# By the job's default group. Every wrapper shares it, because a group over NCCL costs GPU memory.
+_groups: "weakref.WeakKeyDictionary[dist.ProcessGroup, dist.ProcessGroup]" = (
+    weakref.WeakKeyDictionary()
+)
+
+
+def group_of_node(device: torch.device) -> "dist.ProcessGroup":
+    """As node_group, for a process that communicates from `device`."""
+    check_distributed()
+    job = dist.group.WORLD
+    assert job is not None
+    if job not in _groups:
+        places = dict(enumerate(gather(_nodes.Place.of_process, device)))
+        parts = _nodes.equal_parts(_nodes.ranks_by_node(places))
+        _groups[job], _ = dist.new_subgroups_by_enumeration(parts)
+    return _groups[job]
+
+
+def node_group() -> "dist.ProcessGroup":
+    """Returns the processes that `group="node"` makes a worker, for a script's own DDP or FSDP2.
+
+    They are those of this node. Unequal nodes are cut into the largest parts of one size. All
+    processes call it together, after `init_process_group` and `torch.cuda.set_device`.
+    """
+    check_distributed()
+    if dist.get_backend() == "nccl":
+        return group_of_node(torch.device("cuda", torch.cuda.current_device()))
+    return group_of_node(torch.device("cpu"))
