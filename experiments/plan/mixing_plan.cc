@@ -75,7 +75,8 @@ absl::Status AdaptToSgd(MixingPlan* plan) {
   Mixing mixing = plan->config.mixing();
   std::vector<std::string> notes;
   RETURN_IF_ERROR(SetField(&mixing, "compressor.config.stretch=true", &notes));
-  ASSIGN_OR_RETURN(plan->compressor, Registry<Compressor>::Global().Create(mixing.compressor(), {}));
+  ASSIGN_OR_RETURN(plan->compressor,
+                   Registry<Compressor>::Global().Create(mixing.compressor(), {}));
   plan->compressor_config = mixing.compressor();
   plan->stretches_messages = true;
   return absl::OkStatus();

@@ -43,13 +43,12 @@ double SquaredLength(const Vector& v) {
   return squares;
 }
 
-INSTANTIATE_TEST_SUITE_P(OneBit, CompressorConformanceTest,
-                         testing::Values(CompressorCase{"Default", "one_bit", "", SquaredLength},
-                                         CompressorCase{"Stretched", "one_bit", "stretch: true",
-                                                        SquaredLength},
-                                         CompressorCase{"OddChunks", "one_bit", "chunk: 13",
-                                                        SquaredLength}),
-                         CompressorCaseName);
+INSTANTIATE_TEST_SUITE_P(
+    OneBit, CompressorConformanceTest,
+    testing::Values(CompressorCase{"Default", "one_bit", "", SquaredLength},
+                    CompressorCase{"Stretched", "one_bit", "stretch: true", SquaredLength},
+                    CompressorCase{"OddChunks", "one_bit", "chunk: 13", SquaredLength}),
+    CompressorCaseName);
 
 TEST(OneBitTest, SendsTheMeanOfEachSideOfEachChunk) {
   EXPECT_EQ(SentAndReceived("one_bit", "chunk: 8", {9, 0, 1, 2, 7, 1, 2, 0, 5, -2}),

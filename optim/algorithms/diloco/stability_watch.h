@@ -1,7 +1,7 @@
 // Notices that SGD's learning rate is too high for local steps, although it may suit all-reduce.
 //
-// An interval is a sign of that if its pseudo-gradient is about as long as the weights, both at this
-// worker and at another. Such steps soon lengthen the weights, unless they oscillate or keep
+// An interval is a sign of that if its pseudo-gradient is about as long as the weights, both at
+// this worker and at another. Such steps soon lengthen the weights, unless they oscillate or keep
 // growing. A broken worker is alone with its long steps.
 #ifndef OPTIM_ALGORITHMS_DILOCO_STABILITY_WATCH_H_
 #define OPTIM_ALGORITHMS_DILOCO_STABILITY_WATCH_H_
