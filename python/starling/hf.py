@@ -334,7 +334,9 @@ class Trainer(transformers.Trainer):
         # Counting the tokens of all workers would make them wait for each other in every step.
         if not TrainingHandle(run).facts.workers_are_equal:
             has_groups = self.is_fsdp_enabled or self._wraps_model
-            self._averages_tokens_in_worker |= has_groups and self.args.average_tokens_across_devices
+            self._averages_tokens_in_worker |= (
+                has_groups and self.args.average_tokens_across_devices
+            )
             self.args.average_tokens_across_devices = False
 
     def _start_after_sharding(self) -> None:

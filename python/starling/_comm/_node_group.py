@@ -22,7 +22,9 @@ def group_of_node(device: torch.device) -> "dist.ProcessGroup":
     if job not in _groups:
         places = dict(enumerate(gather(_nodes.Place.of_process, device)))
         parts = _nodes.equal_parts(_nodes.ranks_by_node(places))
-        _groups[job], _ = dist.new_subgroups_by_enumeration(parts)
+        own, _ = dist.new_subgroups_by_enumeration(parts)
+        assert isinstance(own, dist.ProcessGroup)  # Every rank is in a part.
+        _groups[job] = own
     return _groups[job]
 
 

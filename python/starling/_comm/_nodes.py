@@ -11,7 +11,7 @@ class Place(NamedTuple):
     """Where a process runs, as far as it can tell by itself."""
 
     host: str
-    node: str  # the launcher's number for it, since containers may share a host name
+    node_id: str  # from the launcher, since containers may share a host name
     processes: int  # on its node, or 0 if the launcher does not say
 
     @classmethod

@@ -124,8 +124,8 @@ def _check_wrappers(model: torch.nn.Module, group: Sequence[int] | None) -> bool
         if parameter.requires_grad and parameter not in covered:
             raise ConfigError(
                 f"nothing keeps the processes of a group equal in {name}: with group=, give the "
-                "whole model in DistributedDataParallel(process_group=group), or after fully_shard. "
-                'The group of "node" is starling.node_group()'
+                "whole model in DistributedDataParallel(process_group=group), or after "
+                'fully_shard. The group of "node" is starling.node_group()'
             )
     return bool(shards)
 
