@@ -69,7 +69,8 @@ class TreeTest(unittest.TestCase):
     def test_every_recipe_takes_part_and_says_how_it_was_checked(self):
         rows = [row for division in divisions.DIVISIONS for row in division.rows]
         there = {path.stem for path in rows[0].path.parent.iterdir()}
-        self.assertEqual({row.path.stem for row in rows}, there - {"dssfn"})  # It has no gradients.
+        # The first has no gradients, and the second only restores an earlier release's rule.
+        self.assertEqual({row.path.stem for row in rows}, there - {"dssfn", "slow_link_v1"})
         self.assertTrue(all(map(definition.checked, rows)))
 
     def test_rows_that_share_a_file_are_the_same(self):
