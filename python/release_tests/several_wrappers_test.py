@@ -9,6 +9,7 @@ import starling
 import torch
 from apis import APIS, adamw, wrap
 from site_jobs import sites
+from starling._loop._site_handle import SiteHandle
 from torch import nn
 from workers import loss, net, train
 
@@ -71,6 +72,13 @@ class SeveralWrappersTest(unittest.TestCase):
             closed.api.close()
             finish(started(api, options | {"run_name": f"dropped {api}"}))
             gc.collect()
+        finish(started("DataParallel", options))
+
+    @at_both_sites
+    def test_or_one_that_a_framework_keeps_after_it_has_left_the_run(self, options):
+        kept = started("DataParallel", options | {"run_name": "kept"})
+        finish(kept)
+        SiteHandle(kept.api).leave(wait=True)
         finish(started("DataParallel", options))
 
 

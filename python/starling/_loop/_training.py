@@ -71,7 +71,8 @@ def _check_site_is_free(site: str | os.PathLike[str]) -> None:
         session = training.session
         if not training.is_running or session.has_ended or session.options.site is None:
             continue
-        if os.path.realpath(session.options.site) != os.path.realpath(site):
+        is_same_site = os.path.realpath(session.options.site) == os.path.realpath(site)
+        if not is_same_site or session.membership.has_freed_site:
             continue
         # Behind a relay a site listens at no port, so only its loop is in the way.
         if session.membership.is_in_loop or not _engine.site_has_relay(os.fsencode(site)):

@@ -322,6 +322,7 @@ class ElasticMembership(Membership, Communicator):
         self.preemption.raise_interruption()
 
     def leave(self, wait: bool) -> None:
+        self.has_freed_site = True
         self.engine_members.leave(wait)
 
     @property

@@ -33,6 +33,7 @@ class Membership(abc.ABC):
     """
 
     has_joined = False  # whether this worker has joined a run whose members change
+    has_freed_site = False  # whether leave() has given up its ports and its place in the run
     stops_alone = False  # whether should_stop() has said so to this site since its last step
 
     def __init__(self, mesh: WorkerMesh, options: Options, plan: Plan) -> None:
