@@ -103,7 +103,21 @@ starling_library(name = "step_speedup", batched = False)
 starling_library(
     name = "interval_choice",
     batched = False,
-    deps = [":closed_forms", ":exchange_costs", ":recursion", ":step_speedup"],
+    deps = [":exchange_costs", ":job_measurement", ":step_speedup", "//optim:timetable"],
+)
+
+starling_library(name = "job_measurement", batched = False)
+
+starling_library(
+    name = "method_choice",
+    batched = False,
+    deps = [":interval_choice", ":job_measurement", ":step_speedup"],
+)
+
+starling_test(
+    name = "method_choice_test",
+    tags = ["own_program"],
+    deps = [":closed_forms", ":method_choice", ":recursion"],
 )
 
 starling_test(

@@ -8,110 +8,110 @@
 namespace starling {
 namespace {
 
-// 1 B parameters in one bit each, and steps of 3 s.
-IntervalProblem TwoSitesAt(double mbit) {
-  IntervalProblem problem;
+struct Problem : JobMeasurement, LocalSteps {};
+
+// 1 B parameters in one bit each, steps of 3 s, and intervals of at most 100.
+Problem TwoSitesAt(double mbit) {
+  Problem problem;
   problem.step_ms = {3000, 3000};
   problem.may_idle = {true, true};
   problem.ms_per_mb = 8000 / mbit;
   problem.exchange_mb = 125;
-  problem.model_mb = 4000;
-  problem.longest = 100;
+  problem.run_steps = 400;
   return problem;
 }
 
+IntervalChoice Choose(const Problem& problem) { return ChooseInterval(problem, problem); }
+
 TEST(IntervalChoice, IsTheShortestThatHidesTheExchange) {
-  EXPECT_EQ(ChooseInterval(TwoSitesAt(500)).interval, 1);
-  const IntervalChoice slow_link = ChooseInterval(TwoSitesAt(100));
+  EXPECT_EQ(Choose(TwoSitesAt(500)).interval, 1);
+  const IntervalChoice slow_link = Choose(TwoSitesAt(100));
   EXPECT_EQ(slow_link.interval, 4);
   EXPECT_EQ(slow_link.delay, 4);
   EXPECT_DOUBLE_EQ(slow_link.goodput, 1);
-  EXPECT_LT(slow_link.goodput_of_all_reduce, 0.01);
-  EXPECT_GT(ChooseInterval(TwoSitesAt(100'000)).goodput_of_all_reduce, 0.98);
 }
 
 TEST(IntervalChoice, NobodyIdlesWhereTheLinkSetsThePace) {
-  IntervalProblem problem = TwoSitesAt(12.5);
+  Problem problem = TwoSitesAt(12.5);
   problem.fragments = 16;
   problem.step_ms = {3000, 6000};
-  problem.longest = 2;
-  const IntervalChoice choice = ChooseInterval(problem);
+  problem.interval = 2;
+  const IntervalChoice choice = Choose(problem);
   EXPECT_EQ(choice.trained_steps[1], kIdlePeriod);
-  EXPECT_GT(choice.speedup, PredictInterval(problem, 2, 1, {kIdlePeriod, 25}).speedup);
+  EXPECT_GT(choice.speedup, PredictInterval(problem, problem, 2, 1, {kIdlePeriod, 25}).speedup);
 }
 
 TEST(IntervalChoice, CountsTheCompressorsTime) {
-  IntervalProblem problem = TwoSitesAt(500);
+  Problem problem = TwoSitesAt(500);
   problem.compression_ms = 1000;
-  EXPECT_EQ(ChooseInterval(problem).interval, 9);
-  EXPECT_EQ(ChooseInterval(problem).delay, 1);
-  EXPECT_DOUBLE_EQ(ChooseInterval(problem).goodput, 27.0 / 28.6);  // with the delayed correction
+  EXPECT_EQ(Choose(problem).interval, 9);
+  EXPECT_EQ(Choose(problem).delay, 1);
+  EXPECT_DOUBLE_EQ(Choose(problem).goodput, 27.0 / 28.6);  // with the delayed correction
 }
 
 TEST(IntervalChoice, GivesFragmentsAsManyTurnsAsTheLatencyAllows) {
-  IntervalProblem problem = TwoSitesAt(12.5);  // The exchange takes 26.7 steps.
+  Problem problem = TwoSitesAt(12.5);  // The exchange takes 26.7 steps.
   problem.fragments = 16;
-  const IntervalChoice near = ChooseInterval(problem);
+  problem.run_steps = 0;
+  const IntervalChoice near = Choose(problem);
   EXPECT_EQ(near.interval, 32);
   EXPECT_EQ(near.delay, 2);
   EXPECT_DOUBLE_EQ(near.goodput, 1);
   problem.latency_ms = 9000;
-  const IntervalChoice far = ChooseInterval(problem);
+  const IntervalChoice far = Choose(problem);
   EXPECT_GT(far.delay, 4);
   EXPECT_LT(far.speedup, near.speedup);
 }
 
 TEST(IntervalChoice, GivesUpTimeWhereALongerIntervalWouldLoseMore) {
-  IntervalProblem problem = TwoSitesAt(500);
+  Problem problem = TwoSitesAt(500);
   problem.fragments = 16;
+  problem.run_steps = 0;
   problem.compression_ms = 10'000;  // An interval of 84 would bring that down to 4 %.
-  const IntervalChoice best = ChooseInterval(problem);
+  const IntervalChoice best = Choose(problem);
   EXPECT_LT(best.interval, 42);
   EXPECT_LT(best.goodput, 0.9);
   for (int64_t interval = 1; interval <= 100; ++interval) {
-    problem.shortest = interval;
-    problem.longest = interval;
-    EXPECT_LE(ChooseInterval(problem).speedup, best.speedup) << interval;
+    problem.interval = interval;
+    EXPECT_LE(Choose(problem).speedup, best.speedup) << interval;
   }
 }
 
 TEST(StepSpeedup, FallsWithLongerIntervalsLaterMeansAndShorterRuns) {
-  EXPECT_EQ(StepSpeedup(1, 32, 2, 0), 1);
-  EXPECT_LE(StepSpeedup(2, 1, 1, 1'000'000), StepSpeedupOfAllReduce(2));
+  EXPECT_EQ(StepSpeedup(1, 32, 2, 0, 1), 1);
+  EXPECT_LE(StepSpeedup(2, 1, 1, 1'000'000, 1), StepSpeedupOfAllReduce(2));
   for (int64_t interval = 1; interval < 500; ++interval) {
-    EXPECT_LT(StepSpeedup(2, interval + 1, 1, 0), StepSpeedup(2, interval, 1, 0));
+    EXPECT_LT(StepSpeedup(2, interval + 1, 1, 0, 1), StepSpeedup(2, interval, 1, 0, 1));
   }
-  EXPECT_LT(StepSpeedup(2, 32, 32, 0), StepSpeedup(2, 32, 2, 0));
-  EXPECT_LT(StepSpeedup(2, 32, 2, 160), 1);
-  EXPECT_EQ(StepSpeedup(2, 128, 8, 4096), StepSpeedup(2, 32, 2, 1024));
+  EXPECT_LT(StepSpeedup(2, 32, 32, 0, 1), StepSpeedup(2, 32, 2, 0, 1));
+  EXPECT_LT(StepSpeedup(2, 32, 2, 160, 1), 1);
+  EXPECT_EQ(StepSpeedup(2, 128, 8, 4096, 1), StepSpeedup(2, 32, 2, 1024, 1));
 }
 
 TEST(IntervalChoice, KeepsTheTurnsOfAnIntervalThatIsTooShortForTheLink) {
-  IntervalProblem problem = TwoSitesAt(12.5);
+  Problem problem = TwoSitesAt(12.5);
   problem.fragments = 16;
-  problem.shortest = 16;
-  problem.longest = 16;
-  EXPECT_EQ(ChooseInterval(problem).delay, 1);
-  EXPECT_DOUBLE_EQ(ChooseInterval(problem).goodput, 0.6);
+  problem.interval = 16;
+  EXPECT_EQ(Choose(problem).delay, 1);
+  EXPECT_DOUBLE_EQ(Choose(problem).goodput, 0.6);
 }
 
 TEST(IntervalChoice, ASlowWorkerIdlesIfItMay) {
-  IntervalProblem problem = TwoSitesAt(500);
+  Problem problem = TwoSitesAt(500);
   problem.step_ms[1] = 3200;
-  EXPECT_EQ(ChooseInterval(problem).trained_steps, (std::vector<int>{50, 50}));
+  EXPECT_EQ(Choose(problem).trained_steps, (std::vector<int>{50, 50}));
   problem.step_ms[1] = 7500;
-  EXPECT_EQ(ChooseInterval(problem).trained_steps, (std::vector<int>{50, 20}));
-  EXPECT_DOUBLE_EQ(ChooseInterval(problem).goodput, 1);
+  EXPECT_EQ(Choose(problem).trained_steps, (std::vector<int>{50, 20}));
+  EXPECT_DOUBLE_EQ(Choose(problem).goodput, 1);
   problem.may_idle[1] = false;
-  EXPECT_EQ(ChooseInterval(problem).trained_steps, (std::vector<int>{50, 50}));
-  EXPECT_DOUBLE_EQ(ChooseInterval(problem).goodput, 0.8 / 1.4);
+  EXPECT_EQ(Choose(problem).trained_steps, (std::vector<int>{50, 50}));
+  EXPECT_DOUBLE_EQ(Choose(problem).goodput, 0.8 / 1.4);
 }
 
 TEST(IntervalChoice, KeepsItsLimitsAlsoIfNothingPays) {
-  const IntervalChoice choice = ChooseInterval(TwoSitesAt(1));
+  const IntervalChoice choice = Choose(TwoSitesAt(1));
   EXPECT_EQ(choice.interval, 100);
   EXPECT_DOUBLE_EQ(choice.goodput, 0.3);
-  EXPECT_DOUBLE_EQ(choice.goodput_of_fastest, 0.5);
 }
 
 }  // namespace

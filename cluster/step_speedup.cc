@@ -40,7 +40,7 @@ double ExponentAt(double interval) {
 
 }  // namespace
 
-double StepSpeedup(double workers, int64_t interval, int64_t delay, int64_t run_steps) {
+double StepSpeedup(double workers, int64_t interval, int64_t delay, int64_t run_steps, int /*revision*/) {
   const int64_t usual_delay = (interval + kTableTurns - 1) / kTableTurns;
   const auto lateness = static_cast<double>(std::max<int64_t>(delay - usual_delay, 0));
   const double steps = run_steps > 0 ? static_cast<double>(run_steps) : kTableSteps;

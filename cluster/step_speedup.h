@@ -7,9 +7,12 @@
 
 namespace starling {
 
+// Beyond so many workers, the figures are extrapolated.
+inline constexpr int kMostMeasuredWorkers = 16;
+
 // `workers` counts each by its share of the steps. A mean is applied `delay` steps after it is
 // sent. `run_steps` is 0 if the length of the run is unknown.
-double StepSpeedup(double workers, int64_t interval, int64_t delay, int64_t run_steps);
+double StepSpeedup(double workers, int64_t interval, int64_t delay, int64_t run_steps, int revision);
 
 double StepSpeedupOfAllReduce(double workers);
 

@@ -193,6 +193,9 @@ starling_library(
     target_compatible_with = PYTHON_ONLY,
     deps = [
         "//cluster:interval_choice",
+        "//cluster:method_choice",
+        "//cluster:step_speedup",
+        "//optim:timetable",
         "//python/engine:bindings",
         "//third_party/pybind11",
     ],

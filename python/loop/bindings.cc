@@ -134,6 +134,15 @@ std::shared_ptr<LoopPlan> MakePlan(const py::kwargs& given) {
   return plan;
 }
 
+int64_t MessageBytes(const LoopPlan& plan) {
+  if (plan.compressor == nullptr) return 0;
+  int64_t bytes = 0;
+  for (const TensorInfo& tensor : plan.layout.tensors) {
+    bytes += plan.compressor->Bytes(tensor, plan.dtype);
+  }
+  return bytes;
+}
+
 py::dict FactsOf(const LoopPlan& plan) {
   std::vector<int64_t> offsets;
   std::vector<int64_t> bucket_ends;
@@ -170,6 +179,8 @@ py::dict FactsOf(const LoopPlan& plan) {
   facts["takes_norms"] = plan.facts.takes_norms;
   facts["algorithm"] = plan.config.algorithm().name();
   facts["compresses"] = plan.compressor != nullptr;
+  facts["compressor"] = plan.config.mixing().compressor().name();
+  facts["message_bytes"] = MessageBytes(plan);
   facts["overlaps"] = plan.config.mixing().overlap();
   facts["takes_shards"] = plan.facts.TakesShards();
   facts["has_outer_step"] = plan.has_outer_step;
@@ -256,6 +267,9 @@ STARLING_BINDINGS(module) {
   module.def("norm_limit", [](const std::vector<double>& norms, double reject_above) {
     return NormLimit(norms, reject_above);
   });
+  module.attr("USUAL_NORM") = static_cast<int>(NormGrade::kUsual);
+  module.attr("UNUSUAL_NORM") = static_cast<int>(NormGrade::kUnusual);
+  module.attr("REPORT_SIZE") = std::tuple_size_v<TimingReport>;
   module.def("find_spikes", [](const std::vector<std::pair<double, int>>& norms, double factor) {
     std::vector<GradedNorm> graded;
     graded.reserve(norms.size());

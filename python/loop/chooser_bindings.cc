@@ -1,50 +1,134 @@
-// Python bindings of the choice of method="auto", for starling/_loop/engine/_auto_choice.py.
+// Python bindings of the choice of method="auto", for starling/_loop/auto/_choice.py.
 #include <pybind11/stl.h>
 
 #include <cstdint>
-#include <optional>
-#include <tuple>
+#include <string>
+#include <utility>
 #include <vector>
 
 #include "cluster/interval_choice.h"
+#include "cluster/method_choice.h"
+#include "cluster/step_speedup.h"
+#include "optim/timetable.h"
 #include "python/engine/bindings.h"
 
 namespace starling {
+namespace {
 
 namespace py = pybind11;
 
-STARLING_BINDINGS(module) {
+template <typename T>
+void Read(py::handle from, const char* name, T* field) {
+  *field = from.attr(name).cast<T>();
+}
+
+JobMeasurement MeasurementOf(py::handle given) {
+  JobMeasurement job;
+  Read(given, "step_ms", &job.step_ms);
+  Read(given, "may_idle", &job.may_idle);
+  Read(given, "node", &job.node);
+  Read(given, "latency_ms", &job.latency_ms);
+  Read(given, "ms_per_mb", &job.ms_per_mb);
+  Read(given, "model_mb", &job.model_mb);
+  Read(given, "run_steps", &job.run_steps);
+  if (!given.attr("buckets").is_none()) {
+    Read(given.attr("buckets"), "overlap_share", &job.overlap_share);
+    Read(given.attr("buckets"), "last_bucket_share", &job.last_bucket_share);
+  }
+  return job;
+}
+
+LocalSteps LocalStepsOf(py::handle given) {
+  LocalSteps recipe;
+  Read(given, "compression_ms", &recipe.compression_ms);
+  Read(given, "exchange_mb", &recipe.exchange_mb);
+  Read(given, "fragments", &recipe.fragments);
+  Read(given, "revision", &recipe.revision);
+  Read(given, "delay", &recipe.delay);
+  Read(given, "interval", &recipe.interval);
+  return recipe;
+}
+
+ModelSize ModelSizeOf(py::handle given) {
+  ModelSize model;
+  Read(given, "parameters", &model.parameters);
+  Read(given, "item_bytes", &model.item_bytes);
+  Read(given, "message_mb", &model.message_mb);
+  Read(given, "on_gpu", &model.on_gpu);
+  return model;
+}
+
+// pybind11 would take a bare std::function for a Python callable.
+struct BoundCandidate {
+  Candidate predict;
+};
+
+void BindIntervals(py::module_& module) {
   module.attr("IDLE_PERIOD") = kIdlePeriod;
+  module.attr("LONGEST_INTERVAL") = kLongestInterval;
   module.attr("LATE_CORRECTION_COST") = kLateCorrectionCost;
-  module.def("choose_interval", [](const py::kwargs& given) {
-    IntervalProblem problem;
-    problem.step_ms = given["step_ms"].cast<std::vector<double>>();
-    problem.may_idle = given["may_idle"].cast<std::vector<bool>>();
-    problem.compression_ms = given["compression_ms"].cast<double>();
-    problem.latency_ms = given["latency_ms"].cast<double>();
-    problem.ms_per_mb = given["ms_per_mb"].cast<double>();
-    problem.exchange_mb = given["exchange_mb"].cast<double>();
-    problem.model_mb = given["model_mb"].cast<double>();
-    problem.fragments = given["fragments"].cast<int64_t>();
-    problem.delay = given["delay"].cast<int64_t>();
-    problem.shortest = given["shortest"].cast<int64_t>();
-    problem.longest = given["longest"].cast<int64_t>();
-    problem.run_steps = given["run_steps"].cast<int64_t>();
-    using Fixed = std::tuple<int64_t, int64_t, std::vector<int>>;
-    const auto fixed = given["fixed"].cast<std::optional<Fixed>>();
-    if (!fixed) return ChooseInterval(problem);
-    const auto& [interval, delay, trained_steps] = *fixed;
-    return PredictInterval(problem, interval, delay, trained_steps);
+  module.def("count_turns", [](int64_t fragments, int64_t interval, int64_t delay) {
+    return Timetable{fragments, interval, delay}.turns();
+  });
+  module.def("predict_interval", [](py::handle job, py::handle recipe, int64_t interval,
+                                    int64_t delay, const std::vector<int>& trained_steps) {
+    return PredictInterval(MeasurementOf(job), LocalStepsOf(recipe), interval, delay,
+                           trained_steps);
   });
   py::class_<IntervalChoice>(module, "IntervalChoice")
       .def_readonly("interval", &IntervalChoice::interval)
       .def_readonly("delay", &IntervalChoice::delay)
       .def_readonly("trained_steps", &IntervalChoice::trained_steps)
       .def_readonly("goodput", &IntervalChoice::goodput)
-      .def_readonly("goodput_of_fastest", &IntervalChoice::goodput_of_fastest)
-      .def_readonly("goodput_of_all_reduce", &IntervalChoice::goodput_of_all_reduce)
-      .def_readonly("speedup", &IntervalChoice::speedup)
-      .def_readonly("speedup_of_all_reduce", &IntervalChoice::speedup_of_all_reduce);
+      .def_readonly("speedup", &IntervalChoice::speedup);
+}
+
+void BindMethods(py::module_& module) {
+  module.attr("MOST_MEASURED_WORKERS") = kMostMeasuredWorkers;
+  module.attr("EXACT_METHOD") = kExactMethod;
+  module.attr("BFLOAT16_METHOD") = kBfloat16Method;
+  module.attr("RECIPE_METHOD") = kRecipeMethod;
+  py::class_<MethodPrediction>(module, "MethodPrediction")
+      .def_readonly("method", &MethodPrediction::method)
+      .def_readonly("step_ms", &MethodPrediction::step_ms)
+      .def_readonly("goodput", &MethodPrediction::goodput)
+      .def_readonly("speedup", &MethodPrediction::speedup)
+      .def_readonly("is_extrapolated", &MethodPrediction::is_extrapolated)
+      .def_readonly("timetable", &MethodPrediction::timetable);
+  py::class_<BoundCandidate>(module, "Candidate")
+      .def("predict", [](const BoundCandidate& candidate, py::handle job) {
+        return candidate.predict(MeasurementOf(job));
+      });
+  module.def("all_reduce_candidate",
+             [] { return BoundCandidate{AllReduceCandidate(kExactMethod, 1, 0)}; });
+  module.def("local_steps_candidate", [](py::handle recipe) {
+    return BoundCandidate{LocalStepsCandidate(kRecipeMethod, LocalStepsOf(recipe))};
+  });
+  module.def("candidates_of_auto", [](py::handle job, py::handle model, py::handle recipe) {
+    std::vector<BoundCandidate> bound;
+    for (Candidate& candidate :
+         CandidatesOfAuto(MeasurementOf(job), ModelSizeOf(model), LocalStepsOf(recipe))) {
+      bound.push_back({std::move(candidate)});
+    }
+    return bound;
+  });
+  module.def("choose_method", [](py::handle job, const std::vector<BoundCandidate>& bound) {
+    std::vector<Candidate> candidates;
+    candidates.reserve(bound.size());
+    for (const BoundCandidate& candidate : bound) candidates.push_back(candidate.predict);
+    MethodChoice choice = ChooseMethod(MeasurementOf(job), candidates);
+    return std::pair(choice.chosen, std::move(choice.predictions));
+  });
+  module.def("ms_per_mb_from_wait", [](py::handle job, double wait_ms, double size_share) {
+    return MeasurementOf(job).MsPerMbFromWait(wait_ms, size_share);
+  });
+}
+
+}  // namespace
+
+STARLING_BINDINGS(module) {
+  BindIntervals(module);
+  BindMethods(module);
 }
 
 }  // namespace starling

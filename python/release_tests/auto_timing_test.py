@@ -1,6 +1,5 @@
 """What method="auto" measures, on a fake clock and a link of known delay, and what it says."""
 
-import dataclasses
 import types
 import unittest
 from unittest import mock
@@ -9,8 +8,8 @@ import apis  # noqa: F401 (It finds `workers`.)
 import starling
 import torch
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
-from starling._loop.engine import _auto_report, _auto_timing, _auto_window
-from starling._loop.engine._auto_choice import Job
+from starling._loop.auto import _report, _timing, _window
+from starling._loop.auto._choice import Job, LocalSteps, Measurement
 from starling._loop.engine._session import Session
 from starling._loop.engine._stepper import Stepper
 from torch import nn
@@ -34,8 +33,8 @@ class FakeMachine:
         clock = types.SimpleNamespace(
             perf_counter=lambda: self.wall_ms / 1e3, thread_time=lambda: self.processor_ms / 1e3
         )
-        mock.patch.object(_auto_timing, "time", clock).start()
-        mock.patch.object(_auto_window, "time", clock).start()
+        mock.patch.object(_timing, "time", clock).start()
+        mock.patch.object(_window, "time", clock).start()
         self._wrap(Stepper, "mark_bucket_ready", self._update)
         self._wrap(Session, "measure_rows", self._encode)
         self._wrap(Stepper, "_end_in_engine", self._end_step)
@@ -87,7 +86,7 @@ def measured_jobs(optimizers, steps=8, **settings):
         torch.optim.SGD(part.parameters(), 0.01) for part in (net if optimizers > 1 else [net])
     ]
     with mock.patch.object(Job, "choose", autospec=True, side_effect=Job.choose) as choose:
-        with mock.patch.object(_auto_report, "describe", return_value=[]):
+        with mock.patch.object(_report, "describe", return_value=[]):
             for _ in range(steps):
                 machine.compute(PASSES_MS)
                 model(torch.randn(2, 256)).sum().backward()
@@ -99,11 +98,11 @@ def measured_jobs(optimizers, steps=8, **settings):
 
 class MeasurementTest(unittest.TestCase):
     def check(self, job, step_ms, compression_ms, chunks):
-        self.assertAlmostEqual(job.step_ms[0], step_ms)
-        self.assertAlmostEqual(job.compression_ms, compression_ms)
-        self.assertAlmostEqual(job.latency_ms, ROUND_TRIP_MS)
-        self.assertAlmostEqual(job.ms_per_mb, MS_PER_MB, places=3)
-        self.assertEqual(job.exchange_mb, (2 * 256 * 64 / 8 + 8 * chunks) / 1e6)
+        self.assertAlmostEqual(job.times.step_ms[0], step_ms)
+        self.assertAlmostEqual(job.recipe.compression_ms, compression_ms)
+        self.assertAlmostEqual(job.times.latency_ms, ROUND_TRIP_MS)
+        self.assertAlmostEqual(job.times.ms_per_mb, MS_PER_MB, places=3)
+        self.assertEqual(job.recipe.exchange_mb, (2 * 256 * 64 / 8 + 8 * chunks) / 1e6)
 
     @on(2)
     def test_each_cost_is_booked_as_what_it_is(self):
@@ -122,15 +121,16 @@ class MeasurementTest(unittest.TestCase):
         timetable = {"mixing.every_steps": 4, "algorithm.config.delay": 1}
         probed, reviewed = measured_jobs(optimizers=1, steps=40, **timetable)
         for job, turn_ms in (probed, ENCODING_MS + DECODING_MS), (reviewed, ENCODING_MS):
-            hidden = dataclasses.replace(job, step_ms=[100, 100], latency_ms=0, ms_per_mb=0)
+            hidden = job.with_times(step_ms=[100, 100], latency_ms=0, ms_per_mb=0)
             self.assertAlmostEqual(hidden.choose().goodput, 100 / (100 + turn_ms))
 
 
 def reference_job(**changes):
     """Two sites with 1 B parameters, steps of 3 s and a link of 500 Mbit/s."""
-    fields = {"step_ms": [3000, 3000], "may_idle": [True, True], "fragments": 16}
-    fields |= {"compression_ms": 0, "latency_ms": 100, "ms_per_mb": 16}
-    return Job(**fields | {"exchange_mb": 130, "model_mb": 4000} | changes)
+    times = Measurement([3000, 3000], [True, True], [0, 1], 100, ms_per_mb=16, model_mb=4000)
+    job = Job(times, LocalSteps(fragments=16, revision=2, exchange_mb=130))
+    of_times = {name: changes.pop(name) for name in vars(times) if name in changes}
+    return job.with_times(**of_times).with_recipe(**changes)
 
 
 class MessageTest(unittest.TestCase):
@@ -143,9 +143,11 @@ class MessageTest(unittest.TestCase):
             ({"interval": 64}, "limited by the interval in set="),
             ({"ms_per_mb": 800, "run_steps": 160}, "No setting pays"),
             ({"ms_per_mb": 800}, "A further site will not pay"),
+            ({"ms_per_mb": 0.5}, "Plain all-reduce would be about as fast"),
+            ({"step_ms": 17 * [9], "may_idle": 17 * [False], "node": [*range(17)]}, "extrapolated"),
         ]:
-            self.assertIn(words, " ".join(_auto_report.describe_speedup(reference_job(**changes))))
-        (only_sentence,) = _auto_report.describe_speedup(reference_job())
+            self.assertIn(words, " ".join(_report.describe_speedup(reference_job(**changes))))
+        (only_sentence,) = _report.describe_speedup(reference_job())
         self.assertRegex(only_sentence, r"alone is 1\.8\d\.$")
 
 

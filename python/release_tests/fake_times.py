@@ -1,7 +1,8 @@
 """Replaces the measurements of method="auto" in this process, so that its choice is known."""
 
-from starling._loop.engine import _auto_window
-from starling._loop.engine._auto_timing import StepTimer, WorkerTimes
+from starling._loop.auto import _window
+from starling._loop.auto._timing import StepTimer
+from starling._loop.auto._worker_times import WorkerTimes
 
 STEP_MS = 100.0
 _measure = StepTimer._of_process
@@ -18,10 +19,10 @@ def pretend(exchange_steps: float, slowness: float = 1, compression_steps: float
             exchange_ms=exchange_steps * STEP_MS,
         )
 
-    _auto_window.TimingWindow.lead_ms = lambda *_: 0  # type: ignore[method-assign]
+    _window.TimingWindow.lead_ms = lambda *_: 0  # type: ignore[method-assign]
     StepTimer._of_process = times  # type: ignore[method-assign, assignment]
 
 
 def shorten_windows() -> None:
     """Lets the steps alone decide when the members review their choice."""
-    _auto_window._SHORTEST_SECONDS = 0
+    _window._SHORTEST_SECONDS = 0

@@ -13,7 +13,7 @@ import torch
 from apis import APIS, adamw, told, wrap
 from fake_times import pretend
 from site_jobs import sites
-from starling._loop.engine._auto_timing import StepTimer
+from starling._loop.auto._timing import StepTimer
 from torch.optim import lr_scheduler
 from workers import assert_same, flat, loss, net, on, train
 

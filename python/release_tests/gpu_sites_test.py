@@ -20,7 +20,7 @@ from fake_times import pretend
 from site_story import Story, check_survivors
 from starling._comm import _store_group, _worker_mesh
 from starling._gpu import _compressors
-from starling._loop.engine._auto_timing import StepTimer
+from starling._loop.auto._timing import StepTimer
 from torch.distributed.device_mesh import init_device_mesh
 
 

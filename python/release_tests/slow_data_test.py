@@ -7,7 +7,7 @@ from unittest import mock
 import fake_times
 from framework_jobs import Job
 from framework_site_cases import TRAINERS, at_both, in_each
-from starling._loop.engine import _auto_reading, _auto_timing, _auto_window
+from starling._loop.auto import _reading, _timing, _window
 from torch.utils.data._utils.fetch import _MapDatasetFetcher
 
 STEPS = 100
@@ -20,7 +20,7 @@ class FakeClock:
     def __init__(self):
         self.ms = 0.0
         clock = types.SimpleNamespace(perf_counter=lambda: self.ms / 1e3, thread_time=float)
-        for module in _auto_reading, _auto_timing, _auto_window:
+        for module in _reading, _timing, _window:
             mock.patch.object(module, "time", clock).start()
 
     def advance(self, ms):
@@ -34,7 +34,7 @@ def steps_of_slow_site(framework, run, reading_ms, passes_ms):
         clock = FakeClock()
         fake_times.shorten_windows()
         # The real waits and exchanges take no time on that clock.
-        window = _auto_window.TimingWindow
+        window = _window.TimingWindow
         window._script_seconds = lambda _: clock.ms / 1e3
         window._working_seconds = lambda _: 0
         window._mean_turn_ms = lambda _: (0, 0)
@@ -99,28 +99,28 @@ class LoaderWithWorkers:
 
 
 class WorkersTest(unittest.TestCase):
-    def tally(self, period_ms, passes_ms, trains_every):
+    def time_sum(self, period_ms, passes_ms, trains_every):
         self.addCleanup(mock.patch.stopall)
         clock = FakeClock()
-        batches = _auto_reading.timed_batches(LoaderWithWorkers(clock, period_ms))
-        tally = _auto_reading.StepTally()
+        batches = _reading.timed_batches(LoaderWithWorkers(clock, period_ms))
+        time_sum = _reading.StepTimeSum()
         for step in range(300):
             begin_ms = clock.ms
             next(batches)
             has_trained = step % trains_every == 0
             clock.advance(has_trained * passes_ms)
-            tally.add((clock.ms - begin_ms) / 1e3, has_trained)
-        return tally
+            time_sum.add((clock.ms - begin_ms) / 1e3, has_trained)
+        return time_sum
 
     def test_a_wait_for_them_that_is_shorter_than_the_passes_shows_that_they_set_the_pace(self):
         for trains_every in 1, 2:
-            self.assertTrue(self.tally(150, 100, trains_every).is_limited_by_data())
-        self.assertFalse(self.tally(90, 100, trains_every=1).is_limited_by_data())
+            self.assertTrue(self.time_sum(150, 100, trains_every).is_limited_by_data())
+        self.assertFalse(self.time_sum(90, 100, trains_every=1).is_limited_by_data())
 
     def test_waits_in_idle_steps_do_not_lead_to_ever_more_idle_steps(self):
-        tally = self.tally(period_ms=150, passes_ms=300, trains_every=4)
-        self.assertFalse(tally.is_limited_by_data())
-        self.assertLess(tally.seconds_per_trained_step(), 0.5)  # All the time would give 0.67.
+        time_sum = self.time_sum(period_ms=150, passes_ms=300, trains_every=4)
+        self.assertFalse(time_sum.is_limited_by_data())
+        self.assertLess(time_sum.seconds_per_trained_step(), 0.5)  # All the time would give 0.67.
 
 
 if __name__ == "__main__":

@@ -26,7 +26,7 @@ import unreliable_relay
 import workers
 from framework_jobs import as_under_torchrun
 from site_jobs import is_said, say, until
-from starling._loop.engine import _auto_window
+from starling._loop.auto import _window
 from transformers.trainer_utils import get_last_checkpoint
 
 _WIDTH = 128
@@ -115,7 +115,7 @@ def _train_in_loop(net: Model, total: int, history: object = None) -> None:
 
 def _job(scenario: Scenario, site: int, folder: str) -> tuple[torch.Tensor, dict[str, Any]]:
     as_under_torchrun()
-    _auto_window._SHORTEST_SECONDS = scenario.window_seconds
+    _window._SHORTEST_SECONDS = scenario.window_seconds
     net = Model(scenario, site)
 
     def before_forward(*_: object) -> None:

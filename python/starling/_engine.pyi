@@ -9,6 +9,14 @@ _Buffer = tuple[int, int, str]  # address, number of elements, and type
 
 VERSION: str
 IDLE_PERIOD: int
+LONGEST_INTERVAL: int
+MOST_MEASURED_WORKERS: int
+EXACT_METHOD: str
+BFLOAT16_METHOD: str
+RECIPE_METHOD: str
+USUAL_NORM: int
+UNUSUAL_NORM: int
+REPORT_SIZE: int
 LATE_CORRECTION_COST: float
 
 class PlanRequest(TypedDict, total=False):
@@ -158,27 +166,35 @@ class IntervalChoice:
     delay: int
     trained_steps: list[int]
     goodput: float
-    goodput_of_fastest: float
-    goodput_of_all_reduce: float
     speedup: float
-    speedup_of_all_reduce: float
 
-def choose_interval(
-    *,
-    step_ms: list[float],
-    may_idle: list[bool],
-    compression_ms: float,
-    latency_ms: float,
-    ms_per_mb: float,
-    exchange_mb: float,
-    model_mb: float,
-    fragments: int,
-    delay: int,
-    shortest: int,
-    longest: int,
-    run_steps: int,
-    fixed: tuple[int, int, list[int]] | None,
+class MethodPrediction:
+    """What a method would make of a job (cluster/method_choice.h)."""
+
+    method: str
+    step_ms: float
+    goodput: float
+    speedup: float
+    is_extrapolated: bool
+    timetable: IntervalChoice | None
+
+# A job, a recipe and a model are the records of starling/_loop/auto/_choice.py.
+class Candidate:
+    """A method among which choose_method chooses."""
+
+    def predict(self, job: object) -> MethodPrediction: ...
+
+def all_reduce_candidate() -> Candidate: ...
+def local_steps_candidate(recipe: object) -> Candidate: ...
+def candidates_of_auto(job: object, model: object, recipe: object) -> list[Candidate]: ...
+def choose_method(
+    job: object, candidates: list[Candidate]
+) -> tuple[int, list[MethodPrediction]]: ...
+def predict_interval(
+    job: object, recipe: object, interval: int, delay: int, trained_steps: list[int]
 ) -> IntervalChoice: ...
+def ms_per_mb_from_wait(job: object, wait_ms: float, size_share: float) -> float: ...
+def count_turns(fragments: int, interval: int, delay: int) -> int: ...
 def norm_limit(norms: list[float], reject_above: float) -> float: ...
 def find_spikes(graded_norms: list[tuple[float, int]], factor: float) -> list[bool]: ...
 def set_most_sweep_threads(threads: int) -> None: ...

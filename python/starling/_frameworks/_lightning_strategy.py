@@ -122,7 +122,7 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
         handle = TrainingHandle(self.starling)
         # A stream without max_steps has -1 steps.
         is_final = trainer.should_stop or (
-            handle.is_auto
+            handle.policies.evaluates_outer_model
             and trainer.global_step > 0
             and 0 <= trainer.estimated_stepping_batches <= trainer.global_step
         )
@@ -145,7 +145,10 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
 
     def training_step(self, *arguments: Any, **options: Any) -> Any:
         elastic_loop = self._site_loop and self._site_loop.elastic_loop
-        if not elastic_loop or not TrainingHandle(cast(DataParallel, self.starling)).is_auto:
+        if (
+            not elastic_loop
+            or not TrainingHandle(cast(DataParallel, self.starling)).facts.tunes_interval
+        ):
             return super().training_step(*arguments, **options)
         if elastic_loop.is_idle_step:
             # Backward then reaches no parameter, so the optimizer's step() only mixes.

@@ -20,6 +20,7 @@ from starling._loop.engine._stepper import Phase
 from starling._loop.model._optimizer_patch import as_plain as as_plain_optimizer
 from starling._loop.model._optimizer_patch import unwrapped as unwrapped_optimizer
 from starling._loop.model._parameters import checksum
+from starling._loop.plan._auto_request import Policies
 from starling._loop.plan._facts import Facts
 from starling._loop.plan._script_timeout import declare as declare_timeout
 
@@ -51,12 +52,12 @@ class TrainingHandle:
     @property
     def trained_steps(self) -> int:
         """The same without this site's idle steps, for which a plain loop reads no batches."""
-        tuner = self._trainings.first.stepper.tuner
-        return tuner.trained_before(self.step) if tuner else self.step
+        timetable = self._trainings.first.stepper.timetable
+        return timetable.trained_before(self.step) if timetable else self.step
 
     @property
-    def is_auto(self) -> bool:
-        return self._trainings.base.session.plan.asked.is_auto
+    def policies(self) -> Policies:
+        return self._trainings.base.session.plan.asked.policies
 
     def refuse_timed_intervals(self) -> None:
         """Is called for a framework whose own loop goes through every step."""

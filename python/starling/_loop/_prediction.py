@@ -10,18 +10,17 @@ from torch import nn
 
 from starling import _engine
 from starling._gpu import _device
+from starling._loop._handle import TrainingHandle
 from starling._loop._optimizer import Optimizer
-from starling._loop.engine import _auto_report, _state_placement
-from starling._loop.engine._auto_choice import Job
+from starling._loop.auto import _report
+from starling._loop.auto._choice import Job, LocalSteps, Measurement
+from starling._loop.engine import _state_placement
 from starling._loop.plan import _auto_request
 
 _WIDTH = 2048
 _ROWS_PER_TENSOR = 4096
 _INTERVAL = 2
 _TIMED_INTERVALS = 3
-_FRAGMENTS = 16  # as in the recipe
-# A chunk of 2,048 entries has two means beside its bits, and a row has a byte for its size.
-_MESSAGE_BYTES_PER_PARAMETER = (2048 / 8 + 8 + 1) / 2048
 
 
 class PlannedJob(NamedTuple):
@@ -36,11 +35,13 @@ class PlannedJob(NamedTuple):
     steps: int
 
 
-class _Measurement(NamedTuple):
+class _Synchronization(NamedTuple):
     """One GPU's part of a synchronization."""
 
     seconds: float
     gpu_bytes: int
+    recipe: LocalSteps
+    message_bytes: float  # for each parameter
 
 
 def _random_matrices(parameters: int, device: torch.device) -> nn.Module:
@@ -49,7 +50,7 @@ def _random_matrices(parameters: int, device: torch.device) -> nn.Module:
     return nn.ParameterList(torch.randn(size, _WIDTH, device=device) for size in sizes)
 
 
-def _time_synchronization(parameters: int, device: torch.device, offload: bool) -> _Measurement:
+def _time_synchronization(parameters: int, device: torch.device, offload: bool) -> _Synchronization:
     """Times one turn for the whole model beside a local step, as the probes of auto do."""
     model = _random_matrices(parameters, device)
     for parameter in model.parameters():
@@ -70,25 +71,32 @@ def _time_synchronization(parameters: int, device: torch.device, offload: bool) 
     local, mixing = (min(seconds[_INTERVAL + phase :: _INTERVAL]) for phase in range(_INTERVAL))
     size = _state_placement.StateSize(parameters, item_size=4, is_narrow=True, has_lanes=False)
     gpu_bytes = 0 if offload else size.gpu_bytes()
-    return _Measurement(max(0, mixing - local), gpu_bytes)
+    facts = TrainingHandle(optimizer).facts
+    message_bytes = facts.message_bytes / sum(one.numel() for one in model.parameters())
+    recipe = LocalSteps(facts.fragments, facts.revision)
+    return _Synchronization(max(0, mixing - local), gpu_bytes, recipe, message_bytes)
 
 
-def _as_measured_job(planned: PlannedJob, sync_seconds: float) -> Job:
+def _as_measured_job(planned: PlannedJob, measured: _Synchronization) -> Job:
     sites = planned.sites
-    return Job(
+    times = Measurement(
         step_ms=sites * [1e3 * planned.step_seconds],
         may_idle=sites * [True],
-        compression_ms=1e3 * sync_seconds,
+        node=list(range(sites)),
         latency_ms=planned.round_trip_ms,
         ms_per_mb=8e3 / planned.mbit,
-        exchange_mb=(sites - 1) * planned.parameters * _MESSAGE_BYTES_PER_PARAMETER / 1e6,
         model_mb=4 * planned.parameters / 1e6,
-        fragments=_FRAGMENTS,
         run_steps=planned.steps,
+    )
+    return Job(times, measured.recipe).with_recipe(
+        compression_ms=1e3 * measured.seconds,
+        exchange_mb=(sites - 1) * planned.parameters * measured.message_bytes / 1e6,
     )
 
 
-def _describe_prediction(measured: _Measurement, job: Job, choice: _engine.IntervalChoice) -> str:
+def _describe_prediction(
+    measured: _Synchronization, job: Job, choice: _engine.IntervalChoice
+) -> str:
     memory = "It takes no GPU memory."
     if measured.gpu_bytes:
         gigabytes = measured.gpu_bytes / 1e9
@@ -99,7 +107,7 @@ def _describe_prediction(measured: _Measurement, job: Job, choice: _engine.Inter
     return (
         f"  A synchronization takes {measured.seconds:.3f} s. {memory}\n"
         f"  The interval is {choice.interval}, and the goodput {choice.goodput:.2f}.\n"
-        f"  {' '.join(_auto_report.describe_speedup(job))}"
+        f"  {' '.join(_report.describe_speedup(job))}"
     )
 
 
@@ -117,7 +125,7 @@ def predict(
         except (torch.OutOfMemoryError, MemoryError):
             log("  It does not fit beside float32 weights and their gradients.")
             continue
-        job = _as_measured_job(planned, measured.seconds)
+        job = _as_measured_job(planned, measured)
         choice = job.choose()
         log(_describe_prediction(measured, job, choice))
         figures = {name: getattr(choice, name) for name in ("interval", "goodput", "speedup")}

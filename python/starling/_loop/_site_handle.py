@@ -11,8 +11,8 @@ from starling._comm._terms import Term
 from starling._loop._handle import TrainingHandle
 from starling._loop._trainings import Trainings
 from starling._loop._wrapped import DataParallelTrainings
+from starling._loop.auto._reading import timed_batches
 from starling._loop.checkpoints._state_transfer import OptionalShare
-from starling._loop.engine._auto_reading import timed_batches
 from starling._loop.engine._elastic_membership import ElasticMembership
 from starling._loop.model._bytes import digest_of
 from starling._loop.plan._site_properties import of_setting as property_of_setting

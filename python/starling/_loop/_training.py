@@ -20,6 +20,7 @@ from starling._comm._communicator import Call
 from starling._comm._script_collectives import ScriptCollectiveCheck
 from starling._errors import ConfigError, Error
 from starling._loop import _abandoned
+from starling._loop.auto._tuner import AutoTuner
 from starling._loop.checkpoints import _load_planner, _resume, _saved_state
 from starling._loop.checkpoints._saved_state import StepSource
 from starling._loop.engine._averaging import Averager, AverageRequest
@@ -96,6 +97,8 @@ class Training:
     def __init__(self, session: Session) -> None:
         self.session = session
         self.stepper = Stepper(session)
+        if timetable := self.stepper.timetable:
+            timetable.set_tuner(AutoTuner(session, timetable))
         self.pid = os.getpid()
         self.is_open = False
         self.is_running = False
@@ -299,7 +302,8 @@ class Training:
     def steps(self, total: int, share: Iterable[object], idling: _steps.Idling) -> Iterator[int]:
         state = self._state_for_joiners()
         steps = _steps.steps(self.stepper, self._reconciler, self.mode, state, total, share, idling)
-        return self._with_finite_end(steps) if self.session.plan.asked.is_auto else steps
+        is_checked = self.session.plan.asked.policies.fails_on_divergence
+        return self._with_finite_end(steps) if is_checked else steps
 
     def _with_finite_end(self, steps: Iterator[int]) -> Iterator[int]:
         yield from steps
@@ -340,7 +344,7 @@ class Training:
         request = AverageRequest(accepts_outer_model=not exact)
         if exact is None:
             request = AverageRequest(
-                accepts_outer_model=asked.is_auto and self._is_in_mid_loop(),
+                accepts_outer_model=asked.policies.evaluates_outer_model and self._is_in_mid_loop(),
                 accepts_few_bits=True,
                 evaluates=True,
                 keeps=asked.compresses_average,
@@ -354,7 +358,8 @@ class Training:
         self._complete_step()
         is_in_mid_run = self._is_in_mid_loop() if is_final is None else not is_final
         request = AverageRequest(
-            accepts_outer_model=self.session.plan.asked.is_auto and is_in_mid_run,
+            accepts_outer_model=self.session.plan.asked.policies.evaluates_outer_model
+            and is_in_mid_run,
             accepts_few_bits=True,
             evaluates=evaluates,
             keeps=True,
@@ -382,8 +387,8 @@ class Training:
         self._complete_step()
         self.stepper.check_common_step()
         self.stepper.rejections.before_save(self.stepper.steps)
-        if self.stepper.tuner:
-            self.stepper.tuner.note_checkpoint()
+        if self.stepper.timetable:
+            self.stepper.timetable.note_checkpoint()
         torch_state = dict(self._torch_state.state_dict())
         if self._drift_check:
             self._drift_check.after_save()

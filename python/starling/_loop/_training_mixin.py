@@ -158,10 +158,10 @@ class TrainingMixin:
         """
         first = self._trainings.first
         history = first.session.membership.history
-        if first.stepper.tuner is not None:
-            history[CHOICES] = first.stepper.tuner.history()
+        if first.stepper.timetable is not None:
+            history[CHOICES] = first.stepper.timetable.history()
         if history and first.session.plan.asked.method == RECIPE:
-            history[REVISION_KEY] = int(first.session.facts.algorithm_number("revision"))
+            history[REVISION_KEY] = first.session.facts.revision
         return history
 
     @property

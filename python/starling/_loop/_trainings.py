@@ -86,8 +86,8 @@ class Trainings:
     def forbid_idle_steps(self) -> None:
         self.may_idle = False
         for training in self._running:  # Their loop may have begun.
-            if training.stepper.tuner is not None:
-                training.stepper.tuner.set_allows_idling(False)
+            if training.stepper.timetable is not None:
+                training.stepper.timetable.set_allows_idling(False)
 
     def after_checkpoint(self) -> None:
         """Reports that a framework at a site loaded model and optimizer from one checkpoint."""

@@ -15,7 +15,7 @@ from starling._comm._store import poll
 from starling._errors import ConfigError, RunError
 from starling._loop.checkpoints import _record_age, _saved_state
 from starling._loop.checkpoints._saved_state import Record
-from starling._loop.engine._auto_schedule import AutoSchedule
+from starling._loop.engine._schedule import AutoSchedule
 from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import LoadedWeights, StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
@@ -271,8 +271,8 @@ def load(
     session.resume_in(lanes)
     stepper.resume_at(int(entries["steps"]), record.get("tokens", 0) if is_exact else 0)
     stepper.edit_watch.restore(bool(record.get(_saved_state.EDITS)))
-    if stepper.tuner is not None:
-        stepper.tuner.restore(schedule, stepper.steps, has_own_progress=is_exact)
+    if stepper.timetable is not None:
+        stepper.timetable.restore(schedule, stepper.steps, has_own_progress=is_exact)
     session.restore_bytes_sent(record.get("bytes_sent", 0))
     checksums = None
     with contextlib.suppress(ValueError):

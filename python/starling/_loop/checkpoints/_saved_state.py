@@ -130,8 +130,8 @@ def _record(
         record[PROPERTIES] = session.site_properties.to_text()
     if session.facts.keeps_local_steps:
         record[EDITS] = stepper.edit_watch.has_found
-    if stepper.tuner is not None:
-        record[AUTO] = stepper.tuner.schedule.to_text()
+    if stepper.timetable is not None:
+        record[AUTO] = stepper.timetable.schedule.to_text()
     return record
 
 

@@ -19,7 +19,7 @@ from starling._comm._intra_worker_group import IntraWorkerGroup
 from starling._engine_callbacks import MoveBytes
 from starling._errors import ConfigError
 from starling._gpu import _device
-from starling._loop.engine._auto_schedule import AutoSchedule
+from starling._loop.engine._schedule import AutoSchedule
 from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.lanes._lanes import LocalLane
 from starling._loop.model._bytes import digest_of, stream
@@ -308,7 +308,7 @@ class StateTransfer:
         entries = _engine_state.entries(self._session.engine)
         optimizer_state = dict(self._state_methods.state_dict())
         state = {
-            "auto": self._stepper.tuner and self._stepper.tuner.schedule.to_text(),
+            "auto": self._stepper.timetable and self._stepper.timetable.schedule.to_text(),
             "counters": {name: entries[name] for name in _engine_state.COUNTERS},
             "is_trained": self._is_trained or self._stepper.steps > 0,
             "buffers": [*self._buffers().values()],
@@ -389,9 +389,9 @@ class StateTransfer:
             )
         _engine_state.restore(session.engine, state["counters"], whole=False)
         self._stepper.resume_at(session.local_engine.steps(), tokens=0)
-        if self._stepper.tuner is not None:
+        if self._stepper.timetable is not None:
             schedule = AutoSchedule.from_text(state["auto"])
-            self._stepper.tuner.restore(schedule, self._stepper.steps, has_own_progress=False)
+            self._stepper.timetable.restore(schedule, self._stepper.steps, has_own_progress=False)
         for buffer, received in zip(self._buffers().values(), state["buffers"], strict=True):
             buffer.copy_(received)
         self._state_methods.load_state_dict(state["optimizer"])

@@ -12,9 +12,6 @@ from starling._loop.engine._stepper import Stepper
 from starling._loop.engine._unaligned_buffers import AlignedAverage
 from starling._loop.model import _buffer_backup
 
-_USUAL = 0  # These are values of NormGrade.
-_UNUSUAL = 1
-
 
 def _squared_norm(tensors: Iterable[torch.Tensor]) -> float:
     norms = [torch.linalg.vector_norm(one, dtype=torch.float64) for one in tensors]
@@ -41,7 +38,9 @@ class AverageScreen:
         """Has the same result in all processes of the worker."""
         session = self._session
         facts = session.facts
-        is_asked = self._stepper.screens or session.plan.asked.is_auto or facts.is_revised
+        is_asked = (
+            self._stepper.screens or session.plan.asked.policies.screens_average or facts.is_revised
+        )
         applies = facts.has_outer_step and is_asked
         if not applies or session.options.legacy:
             return False
@@ -80,14 +79,21 @@ class AverageScreen:
             for own, outer in zip(pieces(weights), pieces(part), strict=True)
         )
         norm_of_anchor = self._norm_in_worker(pieces(anchor))
-        if session.plan.asked.is_auto and not math.isfinite(norm_of_anchor) and not is_loaded:
+        if (
+            session.plan.asked.policies.fails_on_divergence
+            and not math.isfinite(norm_of_anchor)
+            and not is_loaded
+        ):
             raise RunError("the outer model is not finite; resume from an earlier checkpoint")
         if session.sum_in_worker(is_loaded):  # The script has chosen these weights.
-            return [0 if math.isfinite(distance) else distance, _USUAL]
+            return [0 if math.isfinite(distance) else distance, _engine.USUAL_NORM]
         if session.sum_in_worker(self._repaired_at == self._stepper.steps):
-            return [math.inf, _USUAL]
+            return [math.inf, _engine.USUAL_NORM]
         control = session.local_engine.stream_control()
-        return [distance, control.grade_distance(distance, norm_of_anchor) if control else _USUAL]
+        return [
+            distance,
+            control.grade_distance(distance, norm_of_anchor) if control else _engine.USUAL_NORM,
+        ]
 
     def _outliers(self, rows: dict[int, list[float]]) -> set[int]:
         facts = self._session.facts
@@ -127,7 +133,11 @@ class AverageScreen:
         if not magnitudes:
             return
         rows = self._gather(magnitudes)
-        grade = _UNUSUAL if session.facts.algorithm_number("spike_factor") else _USUAL
+        grade = (
+            _engine.UNUSUAL_NORM
+            if session.facts.algorithm_number("spike_factor")
+            else _engine.USUAL_NORM
+        )
         spoiled: set[int] = set()
         for of_buffer in zip(*rows.values(), strict=True):
             graded = [(magnitude, grade) for magnitude in of_buffer]

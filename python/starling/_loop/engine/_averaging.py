@@ -190,9 +190,9 @@ class Averager:
     def _agree(self, request: AverageRequest) -> AverageTerms:
         stepper = self._stepper
         iteration = stepper.current_iteration
-        if stepper.tuner and iteration and iteration.may_have_absent_members:
+        if stepper.timetable and iteration and iteration.may_have_absent_members:
             if not (request.accepts_outer_model or iteration.is_last or iteration.absent_members):
-                stepper.tuner.note_exact_average(iteration.step)
+                stepper.timetable.note_exact_average(iteration.step)
         flags = AverageFlag.KNOWS_FLAGS
         with stepper.session.abort_on_error():
             if self.screen.is_wanted():
@@ -265,8 +265,8 @@ class Averager:
         else:
             terms = self._agree(request)
         outer_model = self._choose_outer_model(request, terms)
-        if stepper.tuner:
-            stepper.tuner.note_evaluation(is_common=not is_alone)
+        if stepper.timetable:
+            stepper.timetable.note_evaluation(is_common=not is_alone)
         with_weights = outer_model is None and not (is_alone or terms.are_equal)
         keeps = request.keeps and with_weights and not terms.have_kept_average
         source = checksums_of(session.parameters) if keeps else None

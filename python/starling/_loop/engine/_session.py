@@ -337,7 +337,7 @@ class Session:
 
     def outer_state_size(self) -> StateSize:
         item_size = torch.finfo(self.parameters.dtype).bits // 8
-        is_narrow = "algorithm.config.bfloat16_state: true" in self.facts.fields and item_size == 4
+        is_narrow = self.facts.has_bfloat16_state and item_size == 4
         if self._lanes is None:
             return StateSize(self.facts.bucket_ends[-1], item_size, is_narrow, has_lanes=False)
         elements = sum(len(lane.elements) for lane in self._lanes.local)

@@ -14,9 +14,9 @@ from starling._comm import _timeline
 from starling._comm._communicator import Call
 from starling._errors import RunError
 from starling._gpu._pieces import on_host
-from starling._loop.engine._auto_tuner import AutoTuner
 from starling._loop.engine._rejections import RejectionHandler
 from starling._loop.engine._session import Session
+from starling._loop.engine._timetable import Timetable
 from starling._loop.engine._tokens import TokenCounter
 from starling._loop.model._checks import DivergenceCheck, SameDataCheck
 from starling._loop.model._edit_watch import EditWatch
@@ -100,7 +100,7 @@ class Stepper:
         self.steps = 0
         self._is_counted = False
         self.current_iteration: Iteration | None = None
-        self.tuner = AutoTuner(session) if facts.tunes_interval else None
+        self.timetable = Timetable(session) if facts.tunes_interval else None
         self._weighted_steps = 1  # Without idle steps, all workers make equally many.
         self.resumed_at = 0
         self.mixed_at = 0  # the steps at the last outer step, if this process has made any
@@ -125,7 +125,7 @@ class Stepper:
     @property
     def interval(self) -> int:
         return (
-            self.tuner.schedule.at(self.steps) if self.tuner else self.session.facts
+            self.timetable.schedule.at(self.steps) if self.timetable else self.session.facts
         ).every_steps
 
     @property
@@ -165,8 +165,8 @@ class Stepper:
     def begin(self) -> None:
         session = self.session
         self.set_lrs()
-        if self.tuner is not None:
-            self._weighted_steps = self.tuner.begin_step(self.steps, trains=not self.is_idle)
+        if self.timetable is not None:
+            self._weighted_steps = self.timetable.begin_step(self.steps, trains=not self.is_idle)
         self._set_tokens()
         if self._watches_edits:
             self.edit_watch.before_step(session.parameters)
@@ -197,11 +197,13 @@ class Stepper:
         session = self.session
         self._set_tokens()
         session.place_state(has_trained=not self.is_idle)
-        if self.tuner is None:
+        if self.timetable is None:
             self._end_in_engine()
         else:
-            with self.tuner.end_of_step(self.steps, has_trained=not self.is_idle):
+            with self.timetable.tuner.end_of_step(self.steps, has_trained=not self.is_idle):
                 self._end_in_engine()
+            if session.engine.mixes():
+                self.timetable.after_mixing(self.steps)
         if not self._is_counted:
             self.steps += 1
             self._is_counted = session.facts.defers_update
@@ -211,7 +213,8 @@ class Stepper:
     def _end_in_engine(self) -> None:
         while self.next_bucket < len(self.session.facts.bucket_ends):
             self.mark_bucket_ready()
-        timing = self.tuner.mixing(not self.is_idle) if self.tuner else contextlib.nullcontext()
+        timetable = self.timetable
+        timing = timetable.tuner.mixing(not self.is_idle) if timetable else contextlib.nullcontext()
         with _timeline.span("end step"), timing:
             self.session.measure_rows()
             self.session.engine.end_step()
@@ -404,8 +407,8 @@ class Stepper:
         session.plan.adopt_recipe(recipe)
         session.restart_in(session.exchange_layout.count)
         _engine_state.restore(session.engine, counters, whole=False)
-        if self.tuner is not None:
-            self.tuner.restore(None, self.steps, has_own_progress=False)
+        if self.timetable is not None:
+            self.timetable.restore(None, self.steps, has_own_progress=False)
 
     def restart(self, plan: _loop_plan.Plan | None = None) -> None:
         """Drops a step that has begun, and replaces the engine by one that has made none."""

@@ -34,21 +34,42 @@ _NEED_EARLIER_RECIPE = {
 }
 
 
+class Policies(NamedTuple):
+    """What a training does beyond its method's rule. method="auto" turns all of it on."""
+
+    chooses_timetable: bool = False
+    places_outer_state: bool = False  # on the GPU or on the host
+    evaluates_outer_model: bool = False  # in place of the average, in the middle of a run
+    compresses_average: bool = False
+    screens_average: bool = False  # It leaves out a worker whose weights are not finite.
+    fails_on_divergence: bool = False
+
+
+def _policies_of_auto(compresses_average: bool = True) -> Policies:
+    return Policies(
+        chooses_timetable=True,
+        places_outer_state=True,
+        evaluates_outer_model=True,
+        compresses_average=compresses_average,
+        screens_average=True,
+        fails_on_divergence=True,
+    )
+
+
 class MethodRequest(NamedTuple):
     """A script's method, with "auto" replaced by its recipe."""
 
     method: _config.Config
     overrides: _config.Overrides | None
-    is_auto: bool = False
+    policies: Policies = Policies()
     sets_interval: bool = False
     recorded_choices: object = None  # of a history that is replayed
     adoptable: tuple[str, ...] = ()  # the recipes that a checkpoint or other sites may impose
-    keeps_average_exact: bool = False
     adapts: bool = True
 
     @property
     def compresses_average(self) -> bool:
-        return self.is_auto and self.method in REVISIONS and not self.keeps_average_exact
+        return self.policies.compresses_average and self.method in REVISIONS
 
     @property
     def leaves_memory_to_recipe(self) -> bool:
@@ -117,7 +138,7 @@ def _resolve_named(given: _config.Overrides | None) -> MethodRequest:
 
 def _resolve_auto(given: _config.Overrides | None) -> MethodRequest:
     if not isinstance(given, Mapping):
-        return MethodRequest(RECIPE, given, is_auto=True, adoptable=RECIPES)
+        return MethodRequest(RECIPE, given, _policies_of_auto(), adoptable=RECIPES)
     overrides = dict(given)
     recipe = overrides.pop(RECIPE_KEY, None)
     is_exact = _pop_flag(overrides, EXACT_AVERAGE_KEY, False)
@@ -135,7 +156,8 @@ def _resolve_auto(given: _config.Overrides | None) -> MethodRequest:
     if name == RECIPE:
         name = _revision_of(history)
     sets_interval = INTERVAL in paths
-    return MethodRequest(name, overrides, True, sets_interval, choices, adoptable, is_exact, adapts)
+    policies = _policies_of_auto(compresses_average=not is_exact)
+    return MethodRequest(name, overrides, policies, sets_interval, choices, adoptable, adapts)
 
 
 def resolve(options: Options) -> MethodRequest:

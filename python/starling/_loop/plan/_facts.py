@@ -37,6 +37,8 @@ class Facts:
     takes_norms: bool
     algorithm: str
     compresses: bool
+    compressor: str
+    message_bytes: int  # of the whole model in that compressor
     overlaps: bool
     takes_shards: bool
     has_outer_step: bool  # These two are as in python/loop/loop_plan.h.
@@ -61,10 +63,29 @@ class Facts:
         prefix = f"algorithm.config.{name}: "
         return next((float(one[len(prefix) :]) for one in self.fields if one.startswith(prefix)), 0)
 
+    def _algorithm_flag(self, name: str) -> bool:
+        return f"algorithm.config.{name}: true" in self.fields
+
+    @property
+    def scales_inner_lr(self) -> bool:
+        return self._algorithm_flag("scale_inner_lr")
+
+    @property
+    def weighs_rows(self) -> bool:
+        return self._algorithm_flag("row_weights")
+
+    @property
+    def has_bfloat16_state(self) -> bool:
+        return self._algorithm_flag("bfloat16_state")
+
+    @property
+    def revision(self) -> int:
+        return int(self.algorithm_number("revision")) or 1
+
     @functools.cached_property
     def is_revised(self) -> bool:
         """Whether the algorithm is overlapped_diloco in its revision 2."""
-        return self.keeps_local_steps and self.algorithm_number("revision") >= 2
+        return self.keeps_local_steps and self.revision >= 2
 
     @functools.cached_property
     def rejects_outliers(self) -> bool:

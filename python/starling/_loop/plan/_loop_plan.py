@@ -140,7 +140,7 @@ class Plan:
             file_or_recipe=source.file_or_recipe or "",
             set=_config.assignments(self.asked.overrides),
             # The parts of a model that mix apart would choose different intervals.
-            tunes_interval=self.asked.is_auto and options.process_group is None,
+            tunes_interval=self.asked.policies.chooses_timetable and options.process_group is None,
             workers=mesh.workers,
             workers_per_node=mesh.workers_per_node,
             sites=sites,
@@ -177,7 +177,7 @@ class Plan:
                 parameters = in_place_class(model, groups, also, parameters.sharded)
                 self.parameters = parameters
                 self.inner = None if optimizer is None else InnerOptimizer(optimizer, parameters)
-        if self.asked.is_auto and not self.facts.tunes_interval:
+        if self.asked.policies.chooses_timetable and not self.facts.tunes_interval:
             self._add_note(
                 'method="auto" chooses no interval with process_group=, train.sync_seconds or '
                 f"another algorithm, so mixing.every_steps stays {self.facts.every_steps}"
@@ -200,19 +200,15 @@ class Plan:
             _device.use(self.parameters.device, deterministic=True)
 
     @property
-    def scales_inner_lr(self) -> bool:
-        return "algorithm.config.scale_inner_lr: true" in self.facts.fields
-
-    @property
     def _sites_place_state_freely(self) -> bool:
         """Whether a GPU makes the outer step with the host's bits, so that offload= may differ."""
-        is_one_bit = 'mixing.compressor.name: "one_bit"' in self.facts.fields
-        return self.facts.is_elastic and self.scales_inner_lr and is_one_bit
+        facts = self.facts
+        return facts.is_elastic and facts.scales_inner_lr and facts.compressor == "one_bit"
 
     @property
     def moves_state(self) -> bool:
         """Whether method="auto" decides between the host and the GPU."""
-        is_open = self.asked.is_auto and self._options.offload is None
+        is_open = self.asked.policies.places_outer_state and self._options.offload is None
         return is_open and self.parameters.device.type == "cuda" and self._sites_place_state_freely
 
     def adopt_saved_method(self, saved: str) -> bool:
@@ -267,7 +263,7 @@ class Plan:
     def recipes(self) -> Recipes | None:
         """Returns what lets other sites tell this one which recipe they run."""
         asked = self.asked
-        known = _auto_request.RECIPES if asked.is_auto else asked.adoptable
+        known = _auto_request.RECIPES if asked.policies.chooses_timetable else asked.adoptable
         if not known:
             return None
         plans = self._plans_by_recipe(known).items()
@@ -440,7 +436,7 @@ class Plan:
     @property
     def depends_on_sgd(self) -> bool:
         """Whether workers must exchange weights in order to agree, unless all or none have SGD."""
-        return self.scales_inner_lr or "algorithm.config.row_weights: true" in self.facts.fields
+        return self.facts.scales_inner_lr or self.facts.weighs_rows
 
     def _digest_of_method(self, facts: Facts) -> str:
         method: tuple[object, ...] = facts.method, facts.clip_norm

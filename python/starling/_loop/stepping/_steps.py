@@ -98,16 +98,16 @@ def steps(
     objects = check_share(share, is_sent=session.facts.is_elastic)
     interval = TimedInterval(stepper, total, objects)
 
-    tuner = stepper.tuner
-    if tuner is not None:
-        tuner.enter_loop(total, idling.is_allowed)
-    skips_iterations = tuner is not None and session.facts.is_elastic and not idling.is_yielded
+    timetable = stepper.timetable
+    if timetable is not None:
+        timetable.enter_loop(total, idling.is_allowed)
+    skips_iterations = timetable is not None and session.facts.is_elastic and not idling.is_yielded
     scheduler_skips = SchedulerSkips(objects) if skips_iterations else None
     warn_once = functools.cache(_warn_of_idle_iterations)
 
     def plan(step: int) -> Iteration:
-        idle_members = tuner.idle_members(step) if tuner else []
-        may_idle = tuner is not None and tuner.allows_idling
+        idle_members = timetable.idle_members(step) if timetable else []
+        may_idle = timetable is not None and timetable.allows_idling
         return Iteration(
             step=step,
             is_common=interval.before(step),

@@ -6,13 +6,13 @@ All members call this with the same numbers, and so decide alike.
 from typing import NamedTuple
 
 from starling import _engine
-from starling._loop.engine._auto_choice import Job
-from starling._loop.engine._auto_schedule import AutoSchedule
-from starling._loop.engine._auto_timing import WorkerTimes
+from starling._loop.auto._choice import Job
+from starling._loop.auto._worker_times import WorkerTimes
+from starling._loop.engine._schedule import AutoSchedule
 
 _CLEAR_GAIN = 1.04  # as a factor on the speed-up
 _LONGEST_CATCH_UP = 32  # steps; a longer time without mixing loses more than it saves
-NO_REPORT = 10 * (0.0,)  # TimingReport in optim/stream_control.h
+NO_REPORT = _engine.REPORT_SIZE * (0.0,)
 
 
 class TimingReport(NamedTuple):
@@ -61,7 +61,7 @@ def better_choice(job: Job, schedule: AutoSchedule) -> _engine.IntervalChoice | 
     """Counts one review, and returns the choice to change to, if any."""
     regular = schedule.regular
     trained = [regular.trained_per_period(member) for member in schedule.members]
-    present = job.predict((regular.every_steps, regular.delay, trained))
+    present = job.predict(regular.every_steps, regular.delay, trained)
     best = job.choose()
     shares = list(zip(trained, best.trained_steps, strict=True))
     ends_idling = any(now < better == _engine.IDLE_PERIOD for now, better in shares)

@@ -10,30 +10,14 @@ from typing import NamedTuple
 import torch
 
 from starling._gpu import _device
-from starling._loop.engine._auto_choice import compression_ms_of
-from starling._loop.engine._auto_reading import StepTally
-from starling._loop.engine._auto_schedule import AutoSchedule
-from starling._loop.engine._auto_window import TimingWindow
+from starling._loop.auto._choice import compression_ms_of
+from starling._loop.auto._reading import StepTimeSum
+from starling._loop.auto._window import TimingWindow
+from starling._loop.auto._worker_times import WorkerTimes, link_use
+from starling._loop.engine._schedule import AutoSchedule
 from starling._loop.engine._session import Session
 
-
-class WorkerTimes(NamedTuple):
-    """One worker's measurements."""
-
-    step_ms: float  # the median, or 0 if it has timed no step
-    shortest_step_ms: float
-    compression_ms: float
-    latency_ms: float
-    exchange_ms: float
-    may_idle: float  # 1 or 0
-    total_steps: float  # 0 if the run's length is unknown
-    exchange_mb: float
-
-    def with_link(self, latency_ms: float, exchange_ms: float) -> "WorkerTimes":
-        own_work = self.step_ms, self.shortest_step_ms, self.compression_ms
-        return WorkerTimes(
-            *own_work, latency_ms, exchange_ms, self.may_idle, self.total_steps, self.exchange_mb
-        )
+_timers: "weakref.WeakSet[StepTimer]" = weakref.WeakSet()
 
 
 class _Probe(NamedTuple):
@@ -54,17 +38,6 @@ class _Costs(NamedTuple):
     exchange_mb: float
 
 
-class _Link:
-    """What the timers of one process share, as the optimizers of a model share its link."""
-
-    def __init__(self) -> None:
-        self.probing_ms = 0.0  # in all; it is no part of anybody's steps
-        self.timers: weakref.WeakSet[StepTimer] = weakref.WeakSet()
-
-
-_link = _Link()
-
-
 class StepTimer:
     """Times one process's steps and exchanges. It changes no result.
 
@@ -79,10 +52,10 @@ class StepTimer:
         self._update_begin = 0.0
         self._passes_ms: list[float] = []
         self._updates_ms: list[float] = []
-        self._tally = StepTally()
+        self._time_sum = StepTimeSum()
         self._probes: list[_Probe] = []
         self._first_steps: weakref.WeakKeyDictionary[StepTimer, int] = weakref.WeakKeyDictionary()
-        _link.timers.add(self)
+        _timers.add(self)
 
     def _now_ms(self) -> float:
         # Only the script's stream, because an exchange may be in flight on another.
@@ -99,24 +72,24 @@ class StepTimer:
         Unless that is 0, it probes the exchange, which is one of so many in an interval.
         """
         begin = self._now_ms()
-        for timer in _link.timers:
+        for timer in _timers:
             self._first_steps.setdefault(timer, timer._steps())
         if self._last_end is None:
-            self._tally.skip()
+            self._time_sum.skip()
         else:
-            self._add_step(begin - _link.probing_ms - self._last_end, has_trained)
+            self._add_step(begin - link_use.probing_ms - self._last_end, has_trained)
         with self._probe(probed_turns) if probed_turns else contextlib.nullcontext():
             self._update_begin = 1e3 * time.perf_counter()
             yield
         end = self._now_ms()
         if probed_turns:
-            _link.probing_ms += end - begin - self._update_ms()
-        self._last_end = end - _link.probing_ms
+            link_use.add_probe(end - begin - self._update_ms())
+        self._last_end = end - link_use.probing_ms
 
     def _add_step(self, ms_before_update: float, has_trained: bool) -> None:
         if has_trained:
             self._passes_ms.append(ms_before_update)
-        self._tally.add((ms_before_update + has_trained * self._update_ms()) / 1e3, has_trained)
+        self._time_sum.add((ms_before_update + has_trained * self._update_ms()) / 1e3, has_trained)
 
     def note_end_of_update(self) -> None:
         """Tells the optimizer's update from the mixing, also where every step mixes."""
@@ -184,7 +157,7 @@ class StepTimer:
     def _costs_of_other_optimizers(self) -> Iterator[_Costs]:
         """Counts those that have stepped during this measurement, by how often they have."""
         own_steps = self._steps() - self._first_steps.get(self, 0)
-        for timer in _link.timers:
+        for timer in _timers:
             if timer._session is self._session or timer._session.has_ended:
                 continue
             if (steps := timer._steps() - self._first_steps.get(timer, 0)) > 0:
@@ -192,17 +165,7 @@ class StepTimer:
 
     def _of_process(self, may_idle: bool, total_steps: float) -> WorkerTimes:
         if self._schedule.measures_from is None:
-            means = self._window.times(self._schedule)
-            return WorkerTimes(
-                step_ms=means.step_ms,
-                compression_ms=means.compression_ms,
-                latency_ms=means.latency_ms,
-                exchange_ms=means.exchange_ms,
-                exchange_mb=means.exchange_mb,
-                shortest_step_ms=means.step_ms,
-                may_idle=float(may_idle and not means.is_limited_by_data),
-                total_steps=total_steps,
-            )
+            return self._window.times(self._schedule, may_idle, total_steps)
         best = self._best_probe()
         update_ms = self._update_ms()
         step_ms = statistics.median_low(self._passes_ms) + update_ms if self._passes_ms else 0
@@ -215,7 +178,7 @@ class StepTimer:
             latency_ms=best.latency_ms,
             exchange_ms=min(best.latency_ms, best.exchange_ms) + costs.transfer_ms,
             exchange_mb=costs.exchange_mb,
-            may_idle=float(may_idle and not self._tally.is_limited_by_data()),
+            may_idle=float(may_idle and not self._time_sum.is_limited_by_data()),
             total_steps=total_steps,
         )
 

@@ -5,11 +5,11 @@ import sys
 import weakref
 
 from starling import _engine
-from starling._loop.engine._auto_choice import COMPRESSION, Job
+from starling._loop.auto._choice import COMPRESSION, Job
 from starling._loop.engine._session import Session
 from starling._loop.plan import _auto_request
 
-_ABOUT_EQUAL = 0.05  # in goodput
+EXTRAPOLATION = f"That is extrapolated from runs of up to {_engine.MOST_MEASURED_WORKERS} workers."
 _printers: "weakref.WeakSet[ChoicePrinter]" = weakref.WeakSet()
 
 
@@ -21,14 +21,15 @@ def describe_speedup(job: Job) -> list[str]:
     sentences = [
         f"The expected speed-up over the fastest worker alone is {choice.speedup:.2f}{cause}."
     ]
-    is_exact_as_good = choice.goodput_of_all_reduce >= choice.goodput - _ABOUT_EQUAL
-    if is_exact_as_good and choice.goodput_of_all_reduce > choice.goodput_of_fastest:
+    if len(job.times.step_ms) > _engine.MOST_MEASURED_WORKERS:
+        sentences.append(EXTRAPOLATION)
+    if exact := job.all_reduce_if_as_good():
         sentences.append(
             f"Plain all-reduce would be about as fast, with a goodput of "
-            f'{choice.goodput_of_all_reduce:.2f}, and is exact: method="methods/allreduce".'
+            f'{exact.goodput:.2f}, and is exact: method="methods/allreduce".'
         )
     elif not job.pays():
-        what = "This setting does not pay" if job.interval else "No setting pays"
+        what = "This setting does not pay" if job.recipe.interval else "No setting pays"
         sentences.append(
             f"{what}: that worker alone would reach the same loss about as soon, or sooner."
         )
@@ -44,7 +45,7 @@ def describe(
     plan = session.plan
     asked = plan.asked
     overrides = {**(asked.overrides or {}), _auto_request.INTERVAL: choice.interval}
-    default_turns = min(plan.facts.fragments, choice.interval)
+    default_turns = _engine.count_turns(plan.facts.fragments, choice.interval, 0)
     if choice.delay * default_turns != choice.interval:
         overrides["algorithm.config.delay"] = choice.delay
     entries = ", ".join(f"{json.dumps(path)}: {value!r}" for path, value in overrides.items())

@@ -5,7 +5,7 @@ import dataclasses
 import json
 from typing import Any
 
-from starling._engine import IDLE_PERIOD
+from starling._engine import IDLE_PERIOD, count_turns
 from starling._errors import ConfigError
 
 
@@ -23,7 +23,7 @@ class Choice:
     is_catch_up: bool = False
 
     def turns(self, fragments: int) -> int:
-        return min(fragments, self.every_steps // self.delay)
+        return count_turns(fragments, self.every_steps, self.delay)
 
     def as_dict(self) -> dict[str, object]:
         fields = {**vars(self), "trained_steps": list(self.trained_steps)}

@@ -7,12 +7,12 @@ import itertools
 import statistics
 import time
 from collections.abc import Iterator
-from typing import NamedTuple
 
 from starling._gpu import _device
-from starling._loop.engine._auto_choice import compression_ms_of
-from starling._loop.engine._auto_reading import StepTally
-from starling._loop.engine._auto_schedule import AutoSchedule
+from starling._loop.auto._choice import compression_ms_of
+from starling._loop.auto._reading import StepTimeSum
+from starling._loop.auto._worker_times import WorkerTimes, link_use
+from starling._loop.engine._schedule import AutoSchedule
 from starling._loop.engine._session import Session
 
 # A window ends once it has all of these, and a whole interval.
@@ -23,29 +23,6 @@ _FEWEST_TURNS = 2
 
 _MOST_KEPT_TURNS = 256
 _NOTABLE_WAIT = 0.1  # as a share of the steps that hide an exchange
-
-
-class WindowTimes(NamedTuple):
-    """The means of a window. The exchange and the compression are those of a whole interval."""
-
-    step_ms: float
-    compression_ms: float
-    latency_ms: float
-    exchange_ms: float
-    exchange_mb: float
-    is_limited_by_data: bool
-
-
-@dataclasses.dataclass
-class _MixingTotals:
-    """What the mixings of all optimizers in this process have taken, since they share its link."""
-
-    work_seconds: float = 0
-    waiting_seconds: float = 0
-    bytes_sent: int = 0
-
-
-_totals = _MixingTotals()
 
 
 class TimingWindow:
@@ -66,12 +43,12 @@ class TimingWindow:
 
     def restart(self) -> None:
         self._begin = time.perf_counter()
-        self._earlier_totals = dataclasses.replace(_totals)
+        self._earlier_use = dataclasses.replace(link_use)
         self._earlier_exchanges = self._exchange_seconds()
         self._steps = 0
         self._turns = 0
-        self._work_at_turns = collections.deque([_totals.work_seconds], maxlen=_MOST_KEPT_TURNS)
-        self._tally = StepTally()
+        self._work_at_turns = collections.deque([link_use.work_seconds], maxlen=_MOST_KEPT_TURNS)
+        self._time_sum = StepTimeSum()
 
     def note_pause(self, evaluates: bool) -> None:
         self._has_paused = True
@@ -84,8 +61,8 @@ class TimingWindow:
     def _script_seconds(self) -> float:
         """Reads a clock that stands still during mixings, and while a site waits for others."""
         agent = self._session.membership.agent
-        waited = agent.waited() if agent else _totals.waiting_seconds
-        return time.perf_counter() - waited - _totals.work_seconds
+        waited = agent.waited() if agent else link_use.waiting_seconds
+        return time.perf_counter() - waited - link_use.work_seconds
 
     def _working_seconds(self) -> float:
         agent = self._session.membership.agent
@@ -110,22 +87,21 @@ class TimingWindow:
         earlier_bytes = session.bytes_sent
         yield
         work = self._working_seconds() - earlier_work
-        _totals.work_seconds += work
-        _totals.waiting_seconds += time.perf_counter() - begin - work
-        _totals.bytes_sent += session.bytes_sent - earlier_bytes
+        waiting = time.perf_counter() - begin - work
+        link_use.add_mixing(work, waiting, session.bytes_sent - earlier_bytes)
         if mixes:
             self._turns += 1
-            self._work_at_turns.append(_totals.work_seconds)
+            self._work_at_turns.append(link_use.work_seconds)
         self._last_end = self._script_seconds()
 
     def _add_step(self, seconds: float, has_trained: bool) -> None:
         self._steps += 1
         if self._had_paused or not self._has_paused:  # What happens in every step belongs to it.
-            self._tally.add(seconds, has_trained)
-            if self._tally.trained_steps:
-                self._step_seconds = self._tally.seconds_per_trained_step()
+            self._time_sum.add(seconds, has_trained)
+            if self._time_sum.trained_steps:
+                self._step_seconds = self._time_sum.seconds_per_trained_step()
             return
-        self._tally.skip()
+        self._time_sum.skip()
         if self._has_evaluated:
             self._evaluating_steps.append(seconds - has_trained * self._step_seconds)
 
@@ -137,11 +113,12 @@ class TimingWindow:
         return (
             time.perf_counter() - self._begin >= _SHORTEST_SECONDS
             and self._steps >= max(_FEWEST_STEPS, interval)
-            and self._tally.trained_steps >= _FEWEST_TRAINED_STEPS
+            and self._time_sum.trained_steps >= _FEWEST_TRAINED_STEPS
             and self._turns >= _FEWEST_TURNS
         )
 
-    def times(self, schedule: AutoSchedule) -> WindowTimes:
+    def times(self, schedule: AutoSchedule, may_idle: bool, total_steps: float) -> WorkerTimes:
+        """Returns the window's means."""
         choice = schedule.regular
         turns = choice.turns(self._session.facts.fragments)
         intervals = self._turns / turns
@@ -157,13 +134,15 @@ class TimingWindow:
             turn_ms = self._inferred_turn_ms(choice.delay * step_ms, guess_ms)
         latency_ms = min(schedule.latency_ms, turn_ms)
         has_late_correction = choice.delay < choice.every_steps
-        return WindowTimes(
+        return WorkerTimes(
             step_ms=step_ms,
+            shortest_step_ms=step_ms,
             compression_ms=compression_ms_of(turns * max(0, work_ms), has_late_correction),
             latency_ms=latency_ms,
             exchange_ms=latency_ms + turns * (turn_ms - latency_ms),
-            exchange_mb=(_totals.bytes_sent - self._earlier_totals.bytes_sent) / 1e6 / intervals,
-            is_limited_by_data=self._tally.is_limited_by_data(),
+            exchange_mb=(link_use.bytes_sent - self._earlier_use.bytes_sent) / 1e6 / intervals,
+            may_idle=float(may_idle and not self._time_sum.is_limited_by_data()),
+            total_steps=total_steps,
         )
 
     def _mean_turn_ms(self) -> tuple[float, float]:
@@ -185,7 +164,7 @@ class TimingWindow:
 
     def _inferred_turn_ms(self, hiding_ms: float, guess_ms: float) -> float:
         """Needs a guess for a hidden exchange, whose end torch.distributed does not report."""
-        waited = _totals.waiting_seconds - self._earlier_totals.waiting_seconds
+        waited = link_use.waiting_seconds - self._earlier_use.waiting_seconds
         waiting_ms = 1e3 * waited / self._turns
         if waiting_ms > _NOTABLE_WAIT * hiding_ms:
             return hiding_ms + waiting_ms

@@ -15,14 +15,14 @@ _NOTABLE_WAIT = 0.1  # as a share of the steps' time; to receive a finished batc
 
 
 @dataclasses.dataclass
-class _Reads:
+class _ReadingTime:
     """The time that this process has spent on reading batches."""
 
     loading_seconds: float = 0  # It has made these batches itself.
     waiting_seconds: float = 0  # for a loader's workers
 
 
-_totals = _Reads()
+_totals = _ReadingTime()
 
 
 def timed_batches(loader: Iterable[_Batch]) -> Iterator[_Batch]:
@@ -42,14 +42,14 @@ def timed_batches(loader: Iterable[_Batch]) -> Iterator[_Batch]:
         begin = time.perf_counter()
 
 
-class StepTally:
+class StepTimeSum:
     """Adds up the time of steps, and the part of it in which they have read their batches."""
 
     def __init__(self) -> None:
         self.trained_steps = 0
         self._steps = 0
         self._seconds = 0.0
-        self._reads = _Reads()
+        self._reads = _ReadingTime()
         self.skip()
 
     def skip(self) -> None:

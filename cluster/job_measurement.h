@@ -1,0 +1,40 @@
+// The times of a job and of its link, which name no training method.
+#ifndef CLUSTER_JOB_MEASUREMENT_H_
+#define CLUSTER_JOB_MEASUREMENT_H_
+
+#include <cstdint>
+#include <vector>
+
+namespace starling {
+
+// A measured or planned job. A site counts as one process on a node of its own.
+struct JobMeasurement {
+  std::vector<double> step_ms;  // by process: a step without communication, which must be positive
+  std::vector<bool> may_idle;   // by process
+  std::vector<int> node;        // by process; all nodes have equally many
+  double latency_ms = 0;        // of an exchange without payload
+  double ms_per_mb = 0;         // of the slowest uplink
+  double model_mb = 0;          // of the gradients
+  int64_t run_steps = 0;        // if the length of the run is known
+
+  // The share of a step between its first and its last bucket of gradients, and that last one's
+  // share of the model. The defaults are eight equal buckets, after a forward pass of a third.
+  double overlap_share = 7.0 / 12;
+  double last_bucket_share = 1.0 / 8;
+
+  double FastestStepMs() const;
+  double SlowestStepMs() const;
+
+  // Returns the steps that the processes would make together if none waited for another.
+  double StepsApartPerMs() const;
+
+  // Returns how long a step waits for an all-reduce that sends `size_share` of the gradients' bytes.
+  double AllReduceWaitMs(double size_share) const;
+
+  // Returns the `ms_per_mb` with which that wait is `wait_ms`.
+  double MsPerMbFromWait(double wait_ms, double size_share) const;
+};
+
+}  // namespace starling
+
+#endif  // CLUSTER_JOB_MEASUREMENT_H_

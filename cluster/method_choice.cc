@@ -1,0 +1,127 @@
+#include "cluster/method_choice.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "cluster/step_speedup.h"
+
+namespace starling {
+namespace {
+
+// An A100's memory, and one core of a server.
+constexpr double kGpuBytesPerMs = 1.6e9;
+constexpr double kCpuBytesPerMs = 2e7;
+
+// The bytes that a synchronization moves for each parameter, by tests/peers/sync_cost.
+constexpr double kBytesOfOuterStep = 268;
+constexpr double kBytesOfMessage = 25;
+constexpr double kBytesOfGathering = 54;  // from the node's other processes
+
+// What the host needs for a fragment, whatever its size.
+constexpr double kMsPerFragment = 0.5;
+
+double MsToMove(double bytes, const ModelSize& model) {
+  return bytes / (model.on_gpu ? kGpuBytesPerMs : kCpuBytesPerMs);
+}
+
+double CountNodes(const JobMeasurement& job) {
+  return static_cast<double>(std::set<int>(job.node.begin(), job.node.end()).size());
+}
+
+double ProcessesPerNode(const JobMeasurement& job) {
+  return static_cast<double>(job.step_ms.size()) / CountNodes(job);
+}
+
+// A node's processes divide the outer step, and each then gathers the others' results.
+double EstimatedCompressionMs(const JobMeasurement& job, const ModelSize& model,
+                              int64_t fragments) {
+  const double processes = ProcessesPerNode(job);
+  const double of_share = kBytesOfOuterStep + kBytesOfMessage * (CountNodes(job) - 1);
+  const double bytes = of_share / processes + (processes > 1 ? kBytesOfGathering : 0);
+  return MsToMove(bytes * model.parameters, model) +
+         kMsPerFragment * static_cast<double>(fragments);
+}
+
+// Returns the job in which each node is one worker, with the pace of its slowest process.
+JobMeasurement ByNode(const JobMeasurement& job) {
+  std::map<int, size_t> slowest;
+  for (size_t process = 0; process < job.node.size(); ++process) {
+    size_t& of_node = slowest.try_emplace(job.node[process], process).first->second;
+    if (job.step_ms[process] > job.step_ms[of_node]) of_node = process;
+  }
+  JobMeasurement grouped = job;
+  grouped.step_ms.clear();
+  grouped.may_idle.clear();
+  grouped.node.clear();
+  for (const auto& [node, process] : slowest) {
+    grouped.step_ms.push_back(job.step_ms[process]);
+    grouped.may_idle.push_back(job.may_idle[process]);
+    grouped.node.push_back(node);
+  }
+  return grouped;
+}
+
+}  // namespace
+
+Candidate AllReduceCandidate(std::string method, double size_share, double conversion_ms) {
+  return [method = std::move(method), size_share, conversion_ms](const JobMeasurement& job) {
+    const auto processes = static_cast<double>(job.step_ms.size());
+    MethodPrediction prediction;
+    prediction.method = method;
+    prediction.step_ms = job.SlowestStepMs() + job.AllReduceWaitMs(size_share) + conversion_ms;
+    prediction.goodput = processes / prediction.step_ms / job.StepsApartPerMs();
+    prediction.speedup =
+        StepSpeedupOfAllReduce(processes) * job.FastestStepMs() / prediction.step_ms;
+    prediction.is_extrapolated = processes > kMostMeasuredWorkers;
+    return prediction;
+  };
+}
+
+Candidate LocalStepsCandidate(std::string method, LocalSteps recipe) {
+  return [method = std::move(method), recipe](const JobMeasurement& job) {
+    const JobMeasurement nodes = ByNode(job);
+    const IntervalChoice timetable = ChooseInterval(nodes, recipe);
+    const double pace_of_node = job.FastestStepMs() / nodes.FastestStepMs();
+    MethodPrediction prediction;
+    prediction.method = method;
+    prediction.step_ms = timetable.step_ms;
+    prediction.goodput = timetable.goodput;
+    prediction.speedup =
+        timetable.speedup * StepSpeedupOfAllReduce(ProcessesPerNode(job)) * pace_of_node;
+    prediction.is_extrapolated = CountNodes(job) > kMostMeasuredWorkers;
+    prediction.timetable = timetable;
+    return prediction;
+  };
+}
+
+std::vector<Candidate> CandidatesOfAuto(const JobMeasurement& job, const ModelSize& model,
+                                        LocalSteps recipe) {
+  constexpr double kBfloat16Bytes = 2;
+  std::vector<Candidate> candidates = {AllReduceCandidate(kExactMethod, 1, 0)};
+  if (CountNodes(job) < 2) return candidates;
+  if (model.item_bytes > kBfloat16Bytes) {
+    const double converted = 2 * (model.item_bytes + kBfloat16Bytes) * model.parameters;
+    candidates.push_back(AllReduceCandidate(kBfloat16Method, kBfloat16Bytes / model.item_bytes,
+                                            MsToMove(converted, model)));
+  }
+  recipe.exchange_mb = (CountNodes(job) - 1) * model.message_mb;
+  recipe.compression_ms = EstimatedCompressionMs(job, model, recipe.fragments);
+  candidates.push_back(LocalStepsCandidate(kRecipeMethod, recipe));
+  return candidates;
+}
+
+MethodChoice ChooseMethod(const JobMeasurement& job, const std::vector<Candidate>& candidates) {
+  MethodChoice choice;
+  for (const Candidate& candidate : candidates) choice.predictions.push_back(candidate(job));
+  const std::vector<MethodPrediction>& all = choice.predictions;
+  const auto best = std::max_element(
+      all.begin(), all.end(), [](const auto& a, const auto& b) { return a.speedup < b.speedup; });
+  if (best != all.end() && all.front().speedup <= kMostTimeOfSuccessor * best->speedup) {
+    choice.chosen = static_cast<int>(best - all.begin());
+  }
+  return choice;
+}
+
+}  // namespace starling

@@ -1,0 +1,106 @@
+#include "cluster/method_choice.h"
+
+#include <string>
+#include <vector>
+
+#include "cluster/closed_forms.h"
+#include "cluster/recursion.h"
+#include "gtest/gtest.h"
+
+namespace starling {
+namespace {
+
+// GPT-2 with steps of 178 ms.
+JobMeasurement NodesAt(int nodes, int gpus, double gbps) {
+  JobMeasurement job;
+  for (int process = 0; process < nodes * gpus; ++process) {
+    job.step_ms.push_back(178);
+    job.may_idle.push_back(false);
+    job.node.push_back(process / gpus);
+  }
+  job.ms_per_mb = 8 / gbps;
+  job.model_mb = 496;
+  job.run_steps = 10'000;
+  return job;
+}
+
+std::vector<Candidate> CandidatesFor(const JobMeasurement& job, double item_bytes = 4) {
+  LocalSteps recipe;
+  recipe.fragments = 16;
+  return CandidatesOfAuto(job, {124e6, item_bytes, 16, true}, recipe);
+}
+
+MethodPrediction Winner(const JobMeasurement& job, const std::vector<Candidate>& candidates) {
+  const MethodChoice choice = ChooseMethod(job, candidates);
+  return choice.predictions[choice.chosen];
+}
+
+std::string MethodAt(int nodes, int gpus, double gbps) {
+  const JobMeasurement job = NodesAt(nodes, gpus, gbps);
+  return Winner(job, CandidatesFor(job)).method;
+}
+
+Candidate WithSpeedup(double speedup) {
+  return [speedup](const JobMeasurement&) {
+    MethodPrediction prediction;
+    prediction.method = "fake";
+    prediction.speedup = speedup;
+    return prediction;
+  };
+}
+
+TEST(MethodChoice, FollowsTheLink) {
+  EXPECT_EQ(MethodAt(4, 4, 100), kExactMethod);
+  EXPECT_EQ(MethodAt(4, 4, 40), kBfloat16Method);
+  EXPECT_EQ(MethodAt(4, 4, 1), kRecipeMethod);
+}
+
+TEST(MethodChoice, StaysExactOnOneNode) { EXPECT_EQ(MethodAt(1, 8, 1), kExactMethod); }
+
+TEST(MethodChoice, OffersNoBfloat16ToA16BitModel) {
+  EXPECT_EQ(CandidatesFor(NodesAt(2, 2, 10), 2).size(), 2);
+}
+
+TEST(MethodChoice, AFurtherCandidateWinsOnlyIfItIsATenthSooner) {
+  const JobMeasurement job = NodesAt(2, 8, 400);
+  std::vector<Candidate> candidates = CandidatesFor(job);
+  const double exact = candidates[0](job).speedup;
+  candidates.push_back(WithSpeedup(exact / 0.91));
+  EXPECT_EQ(Winner(job, candidates).method, kExactMethod);
+  candidates.back() = WithSpeedup(exact / 0.89);
+  EXPECT_EQ(Winner(job, candidates).method, "fake");
+}
+
+TEST(MethodChoice, ANodeHasThePaceOfItsSlowestProcess) {
+  JobMeasurement job = NodesAt(2, 4, 1);
+  const MethodPrediction equal = Winner(job, CandidatesFor(job));
+  job.step_ms[1] = 2 * 178;
+  const MethodPrediction unequal = Winner(job, CandidatesFor(job));
+  EXPECT_GT(unequal.step_ms, 2 * 178);
+  EXPECT_LT(unequal.speedup, 0.6 * equal.speedup);
+}
+
+TEST(MethodChoice, SaysWhenItExtrapolates) {
+  for (const int nodes : {16, 17}) {
+    const JobMeasurement job = NodesAt(nodes, 1, 0.1);
+    for (const MethodPrediction& one : ChooseMethod(job, CandidatesFor(job)).predictions) {
+      EXPECT_EQ(one.is_extrapolated, nodes > 16) << one.method;
+    }
+  }
+}
+
+TEST(JobMeasurement, WaitsAsTheClosedFormDoesAndTellsTheRateFromThat) {
+  for (const double gbps : {1.0, 50.0, 400.0}) {
+    JobMeasurement job = NodesAt(2, 2, gbps);
+    StepWork work;
+    work.forward_ms = 178.0 / 3;
+    work.backward_ms.assign(8, 178.0 / 12);
+    work.mb.assign(8, 1.5 * 496 / 8);
+    EXPECT_NEAR(178 + job.AllReduceWaitMs(1), AllReduceStepMs(work, {0, job.ms_per_mb}), 1e-9);
+    job.latency_ms = 3;
+    EXPECT_NEAR(job.MsPerMbFromWait(job.AllReduceWaitMs(0.5), 0.5), job.ms_per_mb, 1e-12);
+  }
+}
+
+}  // namespace
+}  // namespace starling
