@@ -103,7 +103,7 @@ starling_library(name = "step_speedup", batched = False)
 starling_library(
     name = "interval_choice",
     batched = False,
-    deps = [":exchange_costs", ":job_measurement", ":step_speedup", "//optim:timetable"],
+    deps = [":exchange_costs", ":job_measurement", ":step_speedup", "//core:turns"],
 )
 
 starling_library(name = "job_measurement", batched = False)

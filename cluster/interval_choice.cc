@@ -5,7 +5,7 @@
 
 #include "cluster/exchange_costs.h"
 #include "cluster/step_speedup.h"
-#include "optim/timetable.h"
+#include "core/turns.h"
 
 namespace starling {
 namespace {
@@ -72,7 +72,7 @@ int64_t StepsFor(double ms, const IntervalProblem& problem, const Pace& pace) {
 // The link takes `slowdown` times as long as was measured.
 double IntervalMs(const IntervalProblem& problem, const Pace& pace, const Timing& timing,
                   double slowdown) {
-  const int64_t turns = Timetable{problem.recipe.fragments, timing.interval, timing.delay}.turns();
+  const int64_t turns = CountTurns(problem.recipe.fragments, timing.interval, timing.delay);
   const auto waiting_ms = [&](int64_t fragments) {
     const double share = static_cast<double>(fragments) / static_cast<double>(problem.recipe.fragments);
     const double turn_ms = slowdown * pace.link.Ms(share * problem.recipe.exchange_mb);

@@ -6,9 +6,9 @@ namespace starling {
 namespace {
 
 // A ring passes each node's uplink once.
-double UplinkMb(const JobMeasurement& job, double size_share) {
+double UplinkMb(const JobMeasurement& job, double time_share) {
   const auto processes = static_cast<double>(job.step_ms.size());
-  return 2 * (processes - 1) / processes * size_share * job.model_mb;
+  return 2 * (processes - 1) / processes * time_share * job.model_mb;
 }
 
 }  // namespace
@@ -27,14 +27,14 @@ double JobMeasurement::StepsApartPerMs() const {
   return steps;
 }
 
-double JobMeasurement::AllReduceWaitMs(double size_share) const {
-  const double transfer_ms = UplinkMb(*this, size_share) * ms_per_mb;
+double JobMeasurement::AllReduceWaitMs(double time_share) const {
+  const double transfer_ms = UplinkMb(*this, time_share) * ms_per_mb;
   const double hidden_ms = overlap_share * SlowestStepMs();
   return latency_ms + std::max(transfer_ms - hidden_ms, last_bucket_share * transfer_ms);
 }
 
-double JobMeasurement::MsPerMbFromWait(double wait_ms, double size_share) const {
-  const double mb = UplinkMb(*this, size_share);
+double JobMeasurement::MsPerMbFromWait(double wait_ms, double time_share) const {
+  const double mb = UplinkMb(*this, time_share);
   const double exposed_ms = wait_ms - latency_ms;
   if (mb <= 0 || exposed_ms <= 0) return 0;
   const double hidden_ms = overlap_share * SlowestStepMs();

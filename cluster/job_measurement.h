@@ -22,17 +22,22 @@ struct JobMeasurement {
   double overlap_share = 7.0 / 12;
   double last_bucket_share = 1.0 / 8;
 
+  // The time of an all-reduce in bfloat16, and of one inside each node, over that of the exact one
+  // among all processes. The defaults hold where the links between the nodes decide.
+  double bfloat16_time_share = 0.5;
+  double node_time_share = 0;
+
   double FastestStepMs() const;
   double SlowestStepMs() const;
 
   // Returns the steps that the processes would make together if none waited for another.
   double StepsApartPerMs() const;
 
-  // Returns how long a step waits for an all-reduce that sends `size_share` of the gradients' bytes.
-  double AllReduceWaitMs(double size_share) const;
+  // Returns how long a step waits for an all-reduce that takes `time_share` of the exact one's time.
+  double AllReduceWaitMs(double time_share) const;
 
   // Returns the `ms_per_mb` with which that wait is `wait_ms`.
-  double MsPerMbFromWait(double wait_ms, double size_share) const;
+  double MsPerMbFromWait(double wait_ms, double time_share) const;
 };
 
 }  // namespace starling

@@ -51,12 +51,13 @@ JobMeasurement ByNode(const JobMeasurement& job) {
     size_t& of_node = slowest.try_emplace(job.node[process], process).first->second;
     if (job.step_ms[process] > job.step_ms[of_node]) of_node = process;
   }
+  const double wait_ms = job.node_time_share > 0 ? job.AllReduceWaitMs(job.node_time_share) : 0;
   JobMeasurement grouped = job;
   grouped.step_ms.clear();
   grouped.may_idle.clear();
   grouped.node.clear();
   for (const auto& [node, process] : slowest) {
-    grouped.step_ms.push_back(job.step_ms[process]);
+    grouped.step_ms.push_back(job.step_ms[process] + wait_ms);
     grouped.may_idle.push_back(job.may_idle[process]);
     grouped.node.push_back(node);
   }
@@ -65,12 +66,12 @@ JobMeasurement ByNode(const JobMeasurement& job) {
 
 }  // namespace
 
-Candidate AllReduceCandidate(std::string method, double size_share, double conversion_ms) {
-  return [method = std::move(method), size_share, conversion_ms](const JobMeasurement& job) {
+MethodCandidate AllReduceCandidate(std::string method, double time_share, double conversion_ms) {
+  return [method = std::move(method), time_share, conversion_ms](const JobMeasurement& job) {
     const auto processes = static_cast<double>(job.step_ms.size());
     MethodPrediction prediction;
     prediction.method = method;
-    prediction.step_ms = job.SlowestStepMs() + job.AllReduceWaitMs(size_share) + conversion_ms;
+    prediction.step_ms = job.SlowestStepMs() + job.AllReduceWaitMs(time_share) + conversion_ms;
     prediction.goodput = processes / prediction.step_ms / job.StepsApartPerMs();
     prediction.speedup =
         StepSpeedupOfAllReduce(processes) * job.FastestStepMs() / prediction.step_ms;
@@ -79,7 +80,7 @@ Candidate AllReduceCandidate(std::string method, double size_share, double conve
   };
 }
 
-Candidate LocalStepsCandidate(std::string method, LocalSteps recipe) {
+MethodCandidate LocalStepsCandidate(std::string method, LocalSteps recipe) {
   return [method = std::move(method), recipe](const JobMeasurement& job) {
     const JobMeasurement nodes = ByNode(job);
     const IntervalChoice timetable = ChooseInterval(nodes, recipe);
@@ -96,14 +97,14 @@ Candidate LocalStepsCandidate(std::string method, LocalSteps recipe) {
   };
 }
 
-std::vector<Candidate> CandidatesOfAuto(const JobMeasurement& job, const ModelSize& model,
+std::vector<MethodCandidate> CandidatesOfAuto(const JobMeasurement& job, const ModelSize& model,
                                         LocalSteps recipe) {
   constexpr double kBfloat16Bytes = 2;
-  std::vector<Candidate> candidates = {AllReduceCandidate(kExactMethod, 1, 0)};
+  std::vector<MethodCandidate> candidates = {AllReduceCandidate(kExactMethod, 1, 0)};
   if (CountNodes(job) < 2) return candidates;
   if (model.item_bytes > kBfloat16Bytes) {
     const double converted = 2 * (model.item_bytes + kBfloat16Bytes) * model.parameters;
-    candidates.push_back(AllReduceCandidate(kBfloat16Method, kBfloat16Bytes / model.item_bytes,
+    candidates.push_back(AllReduceCandidate(kBfloat16Method, job.bfloat16_time_share,
                                             MsToMove(converted, model)));
   }
   recipe.exchange_mb = (CountNodes(job) - 1) * model.message_mb;
@@ -112,9 +113,9 @@ std::vector<Candidate> CandidatesOfAuto(const JobMeasurement& job, const ModelSi
   return candidates;
 }
 
-MethodChoice ChooseMethod(const JobMeasurement& job, const std::vector<Candidate>& candidates) {
+MethodChoice ChooseMethod(const JobMeasurement& job, const std::vector<MethodCandidate>& candidates) {
   MethodChoice choice;
-  for (const Candidate& candidate : candidates) choice.predictions.push_back(candidate(job));
+  for (const MethodCandidate& candidate : candidates) choice.predictions.push_back(candidate(job));
   const std::vector<MethodPrediction>& all = choice.predictions;
   const auto best = std::max_element(
       all.begin(), all.end(), [](const auto& a, const auto& b) { return a.speedup < b.speedup; });

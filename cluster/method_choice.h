@@ -29,14 +29,14 @@ struct MethodPrediction {
 };
 
 // A candidate knows its method's traffic, its processor time, and what its step is worth.
-using Candidate = std::function<MethodPrediction(const JobMeasurement&)>;
+using MethodCandidate = std::function<MethodPrediction(const JobMeasurement&)>;
 
-// All-reduce of all processes in every step. A gradient travels in `size_share` of its bytes, and
-// to convert it takes `conversion_ms`.
-Candidate AllReduceCandidate(std::string method, double size_share, double conversion_ms);
+// All-reduce of all processes in every step. It takes `time_share` of the exact one's time, and
+// to convert the gradients takes `conversion_ms`.
+MethodCandidate AllReduceCandidate(std::string method, double time_share, double conversion_ms);
 
 // A worker for each node, with exact all-reduce inside.
-Candidate LocalStepsCandidate(std::string method, LocalSteps recipe);
+MethodCandidate LocalStepsCandidate(std::string method, LocalSteps recipe);
 
 // A model whose costs are not measured yet.
 struct ModelSize {
@@ -52,7 +52,7 @@ inline constexpr char kRecipeMethod[] = "local steps";
 
 // Returns those of method="auto" in one job, in the order in which it may pass through them. It
 // estimates their processor time, and takes only the fragments and the revision from `recipe`.
-std::vector<Candidate> CandidatesOfAuto(const JobMeasurement& job, const ModelSize& model,
+std::vector<MethodCandidate> CandidatesOfAuto(const JobMeasurement& job, const ModelSize& model,
                                         LocalSteps recipe);
 
 // The predictions of all candidates, and the index of the one to run.
@@ -62,7 +62,7 @@ struct MethodChoice {
 };
 
 // The first candidate is the running one. It stays unless the best is clearly sooner at a loss.
-MethodChoice ChooseMethod(const JobMeasurement& job, const std::vector<Candidate>& candidates);
+MethodChoice ChooseMethod(const JobMeasurement& job, const std::vector<MethodCandidate>& candidates);
 
 }  // namespace starling
 

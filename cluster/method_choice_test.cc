@@ -24,13 +24,13 @@ JobMeasurement NodesAt(int nodes, int gpus, double gbps) {
   return job;
 }
 
-std::vector<Candidate> CandidatesFor(const JobMeasurement& job, double item_bytes = 4) {
+std::vector<MethodCandidate> CandidatesFor(const JobMeasurement& job, double item_bytes = 4) {
   LocalSteps recipe;
   recipe.fragments = 16;
   return CandidatesOfAuto(job, {124e6, item_bytes, 16, true}, recipe);
 }
 
-MethodPrediction Winner(const JobMeasurement& job, const std::vector<Candidate>& candidates) {
+MethodPrediction Winner(const JobMeasurement& job, const std::vector<MethodCandidate>& candidates) {
   const MethodChoice choice = ChooseMethod(job, candidates);
   return choice.predictions[choice.chosen];
 }
@@ -40,7 +40,7 @@ std::string MethodAt(int nodes, int gpus, double gbps) {
   return Winner(job, CandidatesFor(job)).method;
 }
 
-Candidate WithSpeedup(double speedup) {
+MethodCandidate WithSpeedup(double speedup) {
   return [speedup](const JobMeasurement&) {
     MethodPrediction prediction;
     prediction.method = "fake";
@@ -63,7 +63,7 @@ TEST(MethodChoice, OffersNoBfloat16ToA16BitModel) {
 
 TEST(MethodChoice, AFurtherCandidateWinsOnlyIfItIsATenthSooner) {
   const JobMeasurement job = NodesAt(2, 8, 400);
-  std::vector<Candidate> candidates = CandidatesFor(job);
+  std::vector<MethodCandidate> candidates = CandidatesFor(job);
   const double exact = candidates[0](job).speedup;
   candidates.push_back(WithSpeedup(exact / 0.91));
   EXPECT_EQ(Winner(job, candidates).method, kExactMethod);

@@ -26,6 +26,8 @@ starling_test(name = "buffer_test", deps = [":buffer"])
 
 starling_library(name = "digest", srcs = [])
 
+starling_library(name = "turns", srcs = [])
+
 starling_library(name = "layout", visibility = ["//visibility:public"], deps = [":digest"])
 
 starling_test(name = "layout_test", deps = [":layout"])

@@ -6,8 +6,9 @@
 #ifndef OPTIM_TIMETABLE_H_
 #define OPTIM_TIMETABLE_H_
 
-#include <algorithm>
 #include <cstdint>
+
+#include "core/turns.h"
 
 namespace starling {
 
@@ -26,10 +27,7 @@ struct Timetable {
   int64_t interval = 1;
   int64_t delay = 0;  // the steps from a turn until its mean is applied; 0: until the next turn
 
-  // Returns the most turns that leave each exchange its delay.
-  int64_t turns() const {
-    return std::clamp<int64_t>(interval / std::max<int64_t>(delay, 1), 1, fragments);
-  }
+  int64_t turns() const { return CountTurns(fragments, interval, delay); }
 
   // Returns the most steps for which an exchange is in flight.
   int64_t steps_in_flight() const { return delay > 0 ? delay : (interval + turns() - 1) / turns(); }

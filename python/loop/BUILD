@@ -195,7 +195,7 @@ starling_library(
         "//cluster:interval_choice",
         "//cluster:method_choice",
         "//cluster:step_speedup",
-        "//optim:timetable",
+        "//core:turns",
         "//python/engine:bindings",
         "//third_party/pybind11",
     ],

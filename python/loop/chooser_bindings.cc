@@ -9,7 +9,7 @@
 #include "cluster/interval_choice.h"
 #include "cluster/method_choice.h"
 #include "cluster/step_speedup.h"
-#include "optim/timetable.h"
+#include "core/turns.h"
 #include "python/engine/bindings.h"
 
 namespace starling {
@@ -34,6 +34,10 @@ JobMeasurement MeasurementOf(py::handle given) {
   if (!given.attr("buckets").is_none()) {
     Read(given.attr("buckets"), "overlap_share", &job.overlap_share);
     Read(given.attr("buckets"), "last_bucket_share", &job.last_bucket_share);
+  }
+  if (!given.attr("shares").is_none()) {
+    Read(given.attr("shares"), "bfloat16", &job.bfloat16_time_share);
+    Read(given.attr("shares"), "in_node", &job.node_time_share);
   }
   return job;
 }
@@ -60,16 +64,14 @@ ModelSize ModelSizeOf(py::handle given) {
 
 // pybind11 would take a bare std::function for a Python callable.
 struct BoundCandidate {
-  Candidate predict;
+  MethodCandidate predict;
 };
 
 void BindIntervals(py::module_& module) {
   module.attr("IDLE_PERIOD") = kIdlePeriod;
   module.attr("LONGEST_INTERVAL") = kLongestInterval;
   module.attr("LATE_CORRECTION_COST") = kLateCorrectionCost;
-  module.def("count_turns", [](int64_t fragments, int64_t interval, int64_t delay) {
-    return Timetable{fragments, interval, delay}.turns();
-  });
+  module.def("count_turns", &CountTurns);
   module.def("predict_interval", [](py::handle job, py::handle recipe, int64_t interval,
                                     int64_t delay, const std::vector<int>& trained_steps) {
     return PredictInterval(MeasurementOf(job), LocalStepsOf(recipe), interval, delay,
@@ -106,21 +108,21 @@ void BindMethods(py::module_& module) {
   });
   module.def("candidates_of_auto", [](py::handle job, py::handle model, py::handle recipe) {
     std::vector<BoundCandidate> bound;
-    for (Candidate& candidate :
+    for (MethodCandidate& candidate :
          CandidatesOfAuto(MeasurementOf(job), ModelSizeOf(model), LocalStepsOf(recipe))) {
       bound.push_back({std::move(candidate)});
     }
     return bound;
   });
   module.def("choose_method", [](py::handle job, const std::vector<BoundCandidate>& bound) {
-    std::vector<Candidate> candidates;
+    std::vector<MethodCandidate> candidates;
     candidates.reserve(bound.size());
     for (const BoundCandidate& candidate : bound) candidates.push_back(candidate.predict);
     MethodChoice choice = ChooseMethod(MeasurementOf(job), candidates);
     return std::pair(choice.chosen, std::move(choice.predictions));
   });
-  module.def("ms_per_mb_from_wait", [](py::handle job, double wait_ms, double size_share) {
-    return MeasurementOf(job).MsPerMbFromWait(wait_ms, size_share);
+  module.def("ms_per_mb_from_wait", [](py::handle job, double wait_ms, double time_share) {
+    return MeasurementOf(job).MsPerMbFromWait(wait_ms, time_share);
   });
 }
 

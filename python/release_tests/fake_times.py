@@ -1,11 +1,14 @@
 """Replaces the measurements of method="auto" in this process, so that its choice is known."""
 
-from starling._loop.auto import _window
+from starling._loop.auto import _probe, _window
+from starling._loop.auto._choice import TimeShares
 from starling._loop.auto._timing import StepTimer
 from starling._loop.auto._worker_times import WorkerTimes
+from starling._loop.replicas._wait_meter import StepTimes, WaitMeter
 
 STEP_MS = 100.0
 _measure = StepTimer._of_process
+_take_oldest = WaitMeter.take_oldest
 
 
 def pretend(exchange_steps: float, slowness: float = 1, compression_steps: float = 0) -> None:
@@ -21,6 +24,18 @@ def pretend(exchange_steps: float, slowness: float = 1, compression_steps: float
 
     _window.TimingWindow.lead_ms = lambda *_: 0  # type: ignore[method-assign]
     StepTimer._of_process = times  # type: ignore[method-assign, assignment]
+
+
+def pretend_waits(waiting_steps: float, bfloat16_share: float = 0.5) -> None:
+    """Lets each all-reduce wait for so many steps, after half a step of overlap."""
+
+    def times(meter: WaitMeter) -> StepTimes:
+        wait_ms = waiting_steps * STEP_MS
+        made_up = {"period_ms": STEP_MS + wait_ms, "wait_ms": wait_ms, "overlap_ms": STEP_MS / 2}
+        return _take_oldest(meter)._replace(**made_up)
+
+    WaitMeter.take_oldest = times  # type: ignore[method-assign, assignment]
+    _probe.time_shares = lambda *_: TimeShares(bfloat16_share, in_node=0)  # type: ignore[assignment]
 
 
 def shorten_windows() -> None:

@@ -9,7 +9,7 @@ import apis
 import starling
 import torch.distributed as dist
 from starling._comm import _nodes
-from starling._comm._nodes import Place
+from starling._comm._nodes import ProcessLocation
 from torch.nn.parallel import DistributedDataParallel
 from workers import assert_same, flat, mean, net, on, train
 
@@ -27,15 +27,15 @@ def by_rank(*places):
 
 
 def hosts(names):
-    return by_rank(*(Place(name, "", 0) for name in names))
+    return by_rank(*(ProcessLocation(name, "", 0) for name in names))
 
 
 class LayoutTest(unittest.TestCase):
     def test_host_names_and_the_launchers_numbers_both_tell_nodes_apart(self):
         self.assertEqual(_nodes.ranks_by_node(hosts("abab")), [[0, 2], [1, 3]])
-        containers = by_rank(*(Place("same", node, 0) for node in "0001"))
+        containers = by_rank(*(ProcessLocation("same", node, 0) for node in "0001"))
         self.assertEqual(_nodes.ranks_by_node(containers), [[0, 1, 2], [3]])
-        declared = by_rank(*[Place("same", "", 2)] * 4)
+        declared = by_rank(*[ProcessLocation("same", "", 2)] * 4)
         self.assertEqual(_nodes.ranks_by_node(declared), [[0, 1], [2, 3]])
 
     def test_unequal_nodes_are_cut_into_equal_parts(self):

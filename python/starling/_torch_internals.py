@@ -58,7 +58,8 @@ _MISPLACES = f"{_CHECKPOINT} may mix up the workers' states"
 _NEEDS = [
     ("torch:Tensor", "_version _indices _values", _FAILS),
     ("torch:_C", "_current_autograd_node", "reentrant checkpointing reduces gradients too early"),
-    ("torch:", "_foreach_add_ _foreach_div_ _foreach_sub_ _foreach_zero_", _FAILS),
+    ("torch:", "_foreach_add_ _foreach_div_ _foreach_mul_ _foreach_sub_ _foreach_zero_", _FAILS),
+    ("torch:_C", "_will_engine_execute_node", "an unused parameter delays the all-reduce"),
     ("torch:_C", "_storage_Use_Count", "the weights may be held twice"),
     ("torch._dynamo:OptimizedModule.__init__", "_orig_mod", "compiled models cannot resume"),
     ("torch.amp:GradScaler.step", "_step_supports_amp_scaling", "an overflow stops the training"),
@@ -281,6 +282,11 @@ def after_backward(callback: Callable[[], None]) -> None:
 def running_node() -> "torch.autograd.graph.Node | None":
     """Returns the node of a backward pass that this thread is in, if any."""
     return getattr(torch._C, "_current_autograd_node", lambda: None)()
+
+
+def will_run(node: "torch.autograd.graph.Node") -> bool:
+    """Returns whether the backward pass that this thread is in reaches `node`."""
+    return bool(getattr(torch._C, "_will_engine_execute_node", lambda _: True)(node))
 
 
 # Optimizers.
@@ -532,6 +538,16 @@ def state_dict_options() -> tuple[bool, bool]:
     return getattr(options, "flatten_optimizer_state_dict", False), bool(is_for_all)
 
 
+def is_loading_optimizer() -> bool:
+    return _caller("_load_optim_state_dict") is not None
+
+
+def broadcasts_optimizer() -> bool:
+    """Returns whether only rank 0 has the whole state that is being loaded."""
+    frame = _caller("_load_optim_state_dict")
+    return bool(frame and getattr(frame.f_locals.get("info"), "broadcast_from_rank0", False))
+
+
 def copies_state_dict() -> bool:
     """Returns whether get_state_dict() will copy each entry of the state that it asks for."""
     frame = _caller("_get_optim_state_dict")
@@ -657,6 +673,10 @@ def edit_save_plans(
 def for_each(operation: str, *operands: list[Any]) -> None:
     """Applies an in-place operation to lists of tensors, on a GPU in few launches."""
     getattr(torch, f"_foreach_{operation}")(*operands)
+
+
+def multiply_all(tensors: list[torch.Tensor], factor: torch.Tensor) -> None:
+    torch._foreach_mul_(tensors, factor)
 
 
 def on_gpu_out_of_memory(observer: Callable[..., None]) -> None:

@@ -72,8 +72,8 @@ _SITE_EXPECTS = [
 def _warn_of_options_that_synchronize(trainer: "Trainer") -> None:
     leave_to_adapter("_maybe_log_save_evaluate", "_track_num_input_tokens")
     args = trainer.args
-    facts = TrainingHandle(trainer._running()).facts
-    if facts.every_steps == 1 or facts.workers == 1 or args.process_index > 0:
+    handle = TrainingHandle(trainer._running())
+    if not handle.has_local_steps or handle.facts.workers == 1 or args.process_index > 0:
         return
     options = {
         "logging_steps=1": args.logging_strategy == "steps" and trainer.state.logging_steps == 1,
@@ -179,7 +179,8 @@ class Trainer(transformers.Trainer):
     Args:
         method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
         set: Overrides by path, such as `{"mixing.every_steps": 100}`.
-        group: "node" makes a worker of each node, with DDP inside. Without it each process is one.
+        group: "node" makes a worker of each node, with DDP inside. "process" makes one of each
+            process, which is the default, except that `method="auto"` chooses its workers.
         legacy: As for `starling.Optimizer`. `train` then leaves each worker its own model.
         site: A folder of `starling sites`. The job is then one worker, with DDP or FSDP2 inside.
             Its checkpoints hold the average only in steps that evaluate, and at the end.
@@ -212,7 +213,7 @@ class Trainer(transformers.Trainer):
     starling: Optimizer | DataParallel | None = None
     _site_loop: TrainerSiteLoop | None = None
     _wraps_model = False  # in DataParallel, where a worker runs DDP inside
-    _averages_tokens_in_worker = False
+    _averages_tokens = False  # over the processes that average their gradients
     _until_saved: contextlib.ExitStack | None = None  # It spans a checkpoint and its callbacks.
     _final_edits: CallbackEdits | None = None
     _checkpoint_choice: CheckpointChoice | None = None
@@ -222,7 +223,7 @@ class Trainer(transformers.Trainer):
         *arguments: Any,
         method: _config.Config,
         set: _config.Overrides | None = None,
-        group: Literal["node"] | None = None,
+        group: Literal["node", "process"] | None = None,
         legacy: bool = False,
         site: str | os.PathLike[str] | None = None,
         run_name: str | None = None,
@@ -331,12 +332,8 @@ class Trainer(transformers.Trainer):
         """Trains with `run` in one job."""
         TrainingHandle(run).refuse_timed_intervals()
         self.starling = run
-        # Counting the tokens of all workers would make them wait for each other in every step.
+        self._averages_tokens |= self.args.average_tokens_across_devices
         if not TrainingHandle(run).facts.workers_are_equal:
-            has_groups = self.is_fsdp_enabled or self._wraps_model
-            self._averages_tokens_in_worker |= (
-                has_groups and self.args.average_tokens_across_devices
-            )
             self.args.average_tokens_across_devices = False
 
     def _start_after_sharding(self) -> None:
@@ -398,7 +395,11 @@ class Trainer(transformers.Trainer):
             return optimizer
         if optimizer is not None:
             optimizer.close()
-        optimizer = Optimizer(self.model, self._method, inner, **self._options)
+        options = dict(self._options)
+        if self._method == "auto":  # It decides DDP's buckets, and so the order of the sums.
+            finds_unused = getattr(self.accelerator.ddp_handler, "find_unused_parameters", False)
+            options.setdefault("find_unused_parameters", finds_unused)
+        optimizer = Optimizer(self.model, self._method, inner, **options)
         self._start(optimizer)
         if self.optimizer is inner:
             self.optimizer = optimizer
@@ -407,9 +408,13 @@ class Trainer(transformers.Trainer):
         return optimizer
 
     def get_batch_samples(self, *arguments: Any, **options: Any) -> Any:
+        # Counting the tokens of all workers would make them wait for each other in every step.
+        group = None
+        if self._averages_tokens and self.starling is not None:
+            group = TrainingHandle(self.starling).gradient_group()
+            self.args.average_tokens_across_devices = group is torch.distributed.group.WORLD
         batches, tokens = super().get_batch_samples(*arguments, **options)
-        if self._averages_tokens_in_worker and tokens is not None:
-            group = group_of_node(self.args.device) if self._wraps_model else self._options["group"]
+        if group is not None and tokens is not None and not self.args.average_tokens_across_devices:
             total = torch.as_tensor(tokens, device=self.args.device)
             torch.distributed.all_reduce(total, group=group)
             tokens = total / group.size()  # FSDP2 and DDP divide the gradient by as many.

@@ -14,8 +14,8 @@ LAYERS = """
     _errors _warnings _engine _moved _nested __init__ _config _installation _torch_internals fetch
     topologies _loader_workers
     _gpu _engine_callbacks _comm _plugins methods
-    _loop/model _loop/plan _loop/lanes _loop/engine _loop/auto _loop/checkpoints
-    _loop/profiling _loop/stepping _loop
+    _loop/model _loop/plan _loop/lanes _loop/engine _loop/replicas _loop/auto
+    _loop/checkpoints _loop/profiling _loop/stepping _loop
     _sites _worker_files _frameworks accelerate fabric hf lightning
     _experiments results runs _cli __main__
 """.split()

@@ -24,6 +24,8 @@ _CLOSE_TIMEOUT = datetime.timedelta(seconds=10)
 _HOST = torch.device("cpu")
 _CONNECT_SECONDS = 30.0  # A firewall may drop packets without an answer.
 _POLL_SECONDS = 0.2
+_SLOT_BYTES = 4096  # A value that fits is gathered in one collective, together with its size.
+_HEADER_BYTES = 8
 
 
 def _why_no_interface() -> str:
@@ -140,6 +142,12 @@ class IntraWorkerGroup:
             self._call(_torch_internals.ALL_GATHER_INTO_TENSOR, rows.view(-1), rows[self.rank])
 
     def _all_gather(self, tensor: torch.Tensor) -> list[torch.Tensor]:
+        if self.device == _HOST and tensor.nbytes <= _SLOT_BYTES:
+            # This takes one hop, where gloo's all-gather goes round a ring.
+            copies = tensor.expand(self.count, -1).contiguous()
+            table = torch.empty_like(copies)
+            self._call("alltoall_base", table, copies, [], [], dist.AllToAllOptions())
+            return list(table)
         parts = [torch.empty_like(tensor) for _ in range(self.count)]
         self._call("allgather", [parts], [tensor])
         return parts
@@ -154,11 +162,17 @@ class IntraWorkerGroup:
         """Returns each process's `value`. The group must come from `on_host`."""
         if self.count == 1:
             return [value]
-        payload = bytearray(pickle.dumps(value))
-        sizes = self._all_gather(torch.tensor([len(payload)], device=_HOST))
-        size = int(max(sizes))
-        parts = self._all_gather(torch.frombuffer(payload.ljust(size), dtype=torch.uint8))
-        return [pickle.loads(part.numpy().tobytes()) for part in parts]
+        pickled = pickle.dumps(value)
+        payload = len(pickled).to_bytes(_HEADER_BYTES, "little") + pickled
+        parts = self._gather_bytes(payload[:_SLOT_BYTES], _SLOT_BYTES)
+        longest = max(int.from_bytes(part[:_HEADER_BYTES], "little") for part in parts)
+        if _HEADER_BYTES + longest > _SLOT_BYTES:
+            parts = self._gather_bytes(payload, _HEADER_BYTES + longest)
+        return [pickle.loads(part[_HEADER_BYTES:]) for part in parts]
+
+    def _gather_bytes(self, payload: bytes, size: int) -> list[bytes]:
+        padded = torch.frombuffer(bytearray(payload).ljust(size), dtype=torch.uint8)
+        return [part.numpy().tobytes() for part in self._all_gather(padded)]
 
     def close(self, wait: bool) -> None:
         """Closes a group from `on_host`, which makes the other ranks' pending calls fail.

@@ -1,6 +1,7 @@
 """The process group of a node, which group="node" makes a worker."""
 
 import weakref
+from typing import NamedTuple
 
 import torch
 import torch.distributed as dist
@@ -8,21 +9,46 @@ import torch.distributed as dist
 from starling._comm import _nodes
 from starling._comm._worker_mesh import check_distributed, gather
 
+
+class NodeLayout(NamedTuple):
+    """The workers that group="node" makes of a job."""
+
+    machines: int
+    parts: list[list[int]]  # the ranks of each
+
+    @property
+    def node_of_rank(self) -> list[int]:
+        by_rank = {rank: node for node, part in enumerate(self.parts) for rank in part}
+        return [node for _, node in sorted(by_rank.items())]
+
+
 # By the job's default group. Every wrapper shares it, because a group over NCCL costs GPU memory.
 _groups: "weakref.WeakKeyDictionary[dist.ProcessGroup, dist.ProcessGroup]" = (
     weakref.WeakKeyDictionary()
 )
+_layouts: "weakref.WeakKeyDictionary[dist.ProcessGroup, NodeLayout]" = weakref.WeakKeyDictionary()
+
+
+def layout_of_job(device: torch.device) -> NodeLayout:
+    """Only the first call is collective."""
+    check_distributed()
+    job = dist.group.WORLD
+    assert job is not None
+    if job not in _layouts:
+        nodes = _nodes.ranks_by_node(
+            dict(enumerate(gather(_nodes.ProcessLocation.of_process, device)))
+        )
+        _layouts[job] = NodeLayout(len(nodes), _nodes.equal_parts(nodes))
+    return _layouts[job]
 
 
 def group_of_node(device: torch.device) -> "dist.ProcessGroup":
     """As node_group, for a process that communicates from `device`."""
-    check_distributed()
+    layout = layout_of_job(device)
     job = dist.group.WORLD
     assert job is not None
     if job not in _groups:
-        places = dict(enumerate(gather(_nodes.Place.of_process, device)))
-        parts = _nodes.equal_parts(_nodes.ranks_by_node(places))
-        own, _ = dist.new_subgroups_by_enumeration(parts)
+        own, _ = dist.new_subgroups_by_enumeration(layout.parts)
         assert isinstance(own, dist.ProcessGroup)  # Every rank is in a part.
         _groups[job] = own
     return _groups[job]

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 
-class Place(NamedTuple):
+class ProcessLocation(NamedTuple):
     """Where a process runs, as far as it can tell by itself."""
 
     host: str
@@ -15,7 +15,7 @@ class Place(NamedTuple):
     processes: int  # on its node, or 0 if the launcher does not say
 
     @classmethod
-    def of_process(cls) -> "Place":
+    def of_process(cls) -> "ProcessLocation":
         node = os.environ.get("GROUP_RANK", os.environ.get("SLURM_NODEID", ""))
         processes = os.environ.get("LOCAL_WORLD_SIZE", "")
         return cls(socket.gethostname(), node, int(processes) if processes.isdecimal() else 0)
@@ -25,9 +25,9 @@ def _cut(ranks: list[int], size: int) -> list[list[int]]:
     return [ranks[first : first + size] for first in range(0, len(ranks), size)]
 
 
-def ranks_by_node(places: Mapping[int, Place]) -> list[list[int]]:
+def ranks_by_node(places: Mapping[int, ProcessLocation]) -> list[list[int]]:
     """Takes each rank's place, in the order of the ranks."""
-    by_place: dict[Place, list[int]] = {}
+    by_place: dict[ProcessLocation, list[int]] = {}
     for rank, place in places.items():
         by_place.setdefault(place, []).append(rank)
     nodes = [_cut(ranks, place.processes or len(ranks)) for place, ranks in by_place.items()]
@@ -40,7 +40,7 @@ def equal_parts(nodes: list[list[int]]) -> list[list[int]]:
     return sorted(part for node in nodes for part in _cut(node, size))
 
 
-def consecutive_ranks_per_node(places: Mapping[int, Place]) -> int:
+def consecutive_ranks_per_node(places: Mapping[int, ProcessLocation]) -> int:
     """Returns the n for which the engine may take the k-th process to be on node k / n.
 
     If no n fits, as when a launcher deals the ranks round the nodes, all count as one node.

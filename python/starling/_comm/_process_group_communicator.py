@@ -288,6 +288,21 @@ class ProcessGroupCommunicator(Communicator):
         """Starts a sum over all workers, and returns a handle for `wait`."""
         return self._collective(self._current_group().allreduce, values, self._others)
 
+    def start_gather(self, row: torch.Tensor) -> tuple[int, torch.Tensor]:
+        """Starts a small all-gather on the host, and returns a handle and the table of all rows."""
+        table = row.new_zeros(self._mesh.workers, len(row))
+        if not self._is_gloo:
+            table[self._mesh.worker] = row
+            return self.start_sum(table.view(-1)), table
+        copies = row.expand_as(table).contiguous()
+
+        # It takes one hop, where gloo's all-gather goes round a ring.
+        def start(_: list[torch.Tensor]) -> "dist.Work":
+            options = dist.AllToAllOptions()
+            return self._current_group().alltoall_base(table, copies, [], [], options)
+
+        return self._collective(start, copies.view(-1), self._others, "all-gather"), table
+
     def wait(self, handle: int) -> None:
         exchange = self._pending[handle]
         with _timeline.span(_timeline.WAIT):

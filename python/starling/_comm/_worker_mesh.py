@@ -81,7 +81,7 @@ class _ProcessInfo(NamedTuple):
     """What each process reports to the others when they construct a mesh."""
 
     worker_ranks: tuple[int, ...]
-    place: _nodes.Place
+    place: _nodes.ProcessLocation
     token: str  # random; that of the first process identifies the mesh
     started: int  # in ns since the epoch
     on_gpu: bool
@@ -112,7 +112,7 @@ class WorkerMesh:
         def describe_process() -> _ProcessInfo:
             return _ProcessInfo(
                 worker_ranks=(self.rank,) if group is None else tuple(ranks_of(group)),
-                place=_nodes.Place.of_process(),
+                place=_nodes.ProcessLocation.of_process(),
                 token=secrets.token_hex(8),
                 started=time.time_ns(),
                 on_gpu=_device.is_gpu(device),
@@ -155,7 +155,7 @@ class WorkerMesh:
         own_place = places[self.rank]
         self.processes_on_node = own_place.processes or [*places.values()].count(own_place)
 
-    def _processes_per_node(self, places: dict[int, _nodes.Place]) -> int:
+    def _processes_per_node(self, places: dict[int, _nodes.ProcessLocation]) -> int:
         if not self.are_nodes_declared:
             return _nodes.consecutive_ranks_per_node(places)
         # All use the first process's number, so that they make the same plan.

@@ -67,7 +67,7 @@ def warn_if_dispatched(
     if not any(kind.__name__ == "DataLoaderDispatcher" for kind in type(loader).__mro__):
         return False
     leave_to_adapter("_fetch_batches")
-    has_local_steps = any(TrainingHandle(run).facts.every_steps > 1 for run in runs)
+    has_local_steps = any(TrainingHandle(run).has_local_steps for run in runs)
     if has_local_steps and accelerator.is_main_process:
         _warnings.warn(
             "process 0 reads all batches and sends them to the others, so workers communicate in "

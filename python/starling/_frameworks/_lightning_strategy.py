@@ -77,7 +77,7 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
             self._in_fit.callback(signals.close)
             self._site_loop.patch_loops(signals)
         elif self.world_size > 1:
-            has_local_steps = TrainingHandle(model).facts.every_steps > 1
+            has_local_steps = TrainingHandle(model).has_local_steps
             syncs = any(isinstance(one, torch.nn.SyncBatchNorm) for one in model.modules())
             if has_local_steps and syncs and self.is_global_zero:
                 warn_of_option("sync_batchnorm=True")

@@ -15,6 +15,7 @@ from starling._errors import ConfigError
 from starling._gpu import _device
 from starling._loop import _ddp_arguments
 from starling._loop._per_optimizer import PerOptimizerTrainings
+from starling._loop._staged import StagedModuleTrainings
 from starling._loop._training import Training
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._wrapped import AllReduceTrainings, DataParallelTrainings
@@ -46,6 +47,8 @@ def _wrap(
         base.sync_initial_model()
     if isinstance(base.mode, GradientsOnlyMode):
         return AllReduceTrainings(base, module, options, init_sync)
+    if base.session.plan.begins_exact:
+        return StagedModuleTrainings(base, module, options, init_sync)
     return PerOptimizerTrainings(base, module, options, init_sync)
 
 
@@ -69,7 +72,8 @@ class DataParallel(TrainingMixin, _torch_internals.ReducerlessDDP):
         set: Overrides by path, such as `{"mixing.every_steps": 100}`.
         group: The ProcessGroup or DeviceMesh of the processes that form one worker, or "node" for
             those of a node. They run DDP among themselves, unless `fully_shard` has sharded the
-            module over them.
+            module over them. "process" makes each process a worker, which is the default, except
+            that `method="auto"` chooses its workers.
         site: As for `starling.Optimizer`.
         run_name: As for `starling.Optimizer`.
         offload: As for `starling.Optimizer`.
@@ -94,7 +98,7 @@ class DataParallel(TrainingMixin, _torch_internals.ReducerlessDDP):
         *arguments: Any,
         method: _config.Config,
         set: _config.Overrides | None = None,
-        group: "ProcessGroup | DeviceMesh | Literal['node'] | None" = None,
+        group: "ProcessGroup | DeviceMesh | Literal['node', 'process'] | None" = None,
         site: str | os.PathLike[str] | None = None,
         run_name: str | None = None,
         offload: bool | None = None,
@@ -131,7 +135,8 @@ class DataParallel(TrainingMixin, _torch_internals.ReducerlessDDP):
         self._input_device = _ddp_arguments.input_device(module, self.device_ids)
         sharded = any(map(is_sharded, module.parameters()))
         in_group = module
-        has_explicit_group = group is not None and group != "node"
+        names_workers = group is not None
+        has_explicit_group = names_workers and not isinstance(group, str)
         group = group_of(module, group, site)
         if group is not None and not sharded and len(ranks_of(group)) > 1:
             if not isinstance(module, DistributedDataParallel):
@@ -153,6 +158,7 @@ class DataParallel(TrainingMixin, _torch_internals.ReducerlessDDP):
             in_backward=in_backward,
             deterministic=deterministic,
             is_module=True,
+            names_workers=names_workers,
             broadcast_buffers=ddp_options.get("forward_sync_buffers", self.broadcast_buffers),
             average_buffers=average_buffers,
             find_unused_parameters=self.find_unused_parameters,
@@ -162,8 +168,9 @@ class DataParallel(TrainingMixin, _torch_internals.ReducerlessDDP):
         )
         self._is_hooked = sharded
         self.bucket_bytes_cap = int(max(float(megabytes), 1) * 2**20)  # torch.compile's minimum
-        defers = self._wrapped.base.session.facts.defers_update
-        self._overlaps = group is None and (defers or in_backward)
+        plan = self._wrapped.base.session.plan
+        is_all_reduce = plan.facts.defers_update or plan.begins_exact
+        self._overlaps = group is None and (is_all_reduce or in_backward)
         if sharded:  # Scripts for FSDP2 keep calling the module itself.
             hook = _torch_internals.before_forward(module, lambda *_: self._before_forward())
             self._wrapped.base.on_close(hook.remove)

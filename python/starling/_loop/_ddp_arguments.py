@@ -115,7 +115,7 @@ def mixing_group(
         raise ConfigError(
             'group="node" takes no process_group=; give group= the ProcessGroup of each worker'
         )
-    if group is not None and not set(ranks_of(group)) <= set(ranks_of(mixing)):
+    if group not in (None, "process") and not set(ranks_of(group)) <= set(ranks_of(mixing)):
         raise ConfigError(
             f"process_group has the ranks {ranks_of(mixing)}, and group {ranks_of(group)}. The "
             "first must hold whole workers; if all processes mix, leave it out"

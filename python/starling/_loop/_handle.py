@@ -7,6 +7,7 @@ Beside it, _site_handle.py and the public classes, they may import nothing of th
 import contextlib
 import math
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 import torch
 
@@ -23,6 +24,9 @@ from starling._loop.model._parameters import checksum
 from starling._loop.plan._auto_request import Policies
 from starling._loop.plan._facts import Facts
 from starling._loop.plan._script_timeout import declare as declare_timeout
+
+if TYPE_CHECKING:
+    from torch.distributed import ProcessGroup
 
 __all__ = [
     "TrainingHandle",
@@ -57,7 +61,7 @@ class TrainingHandle:
 
     @property
     def policies(self) -> Policies:
-        return self._trainings.base.session.plan.asked.policies
+        return self._trainings.policies
 
     def refuse_timed_intervals(self) -> None:
         """Is called for a framework whose own loop goes through every step."""
@@ -74,7 +78,16 @@ class TrainingHandle:
 
     @property
     def facts(self) -> Facts:
-        return self._trainings.base.session.facts
+        """Under method="auto" they are its recipe's, also while it is all-reduce."""
+        return self._trainings.facts
+
+    @property
+    def has_local_steps(self) -> bool:
+        return self._trainings.has_local_steps
+
+    def gradient_group(self) -> "ProcessGroup | None":
+        """Returns the processes that now average their gradients in every step, if any do."""
+        return self._trainings.gradient_group()
 
     @property
     def rank_in_worker(self) -> int:

@@ -12,6 +12,7 @@ from starling import _config, _torch_internals
 from starling._errors import ConfigError
 from starling._gpu import _device
 from starling._loop._legacy import LegacyTraining
+from starling._loop._staged import StagedOptimizerTrainings
 from starling._loop._training import Training
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._trainings import Trainings
@@ -57,8 +58,8 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         params: Without `inner`: the parameters to train, or groups with `lr` and `weight_decay`.
         set: Overrides by path, such as `{"mixing.every_steps": 100}`.
         group: The ProcessGroup or DeviceMesh of the processes that form one worker, and run DDP or
-            FSDP2 among themselves. "node" stands for `starling.node_group()`. Without it each
-            process is a worker.
+            FSDP2 among themselves. "node" stands for `starling.node_group()`. "process" makes each
+            process a worker, which is the default, except that `method="auto"` chooses its workers.
         site: A folder of `starling sites`. The whole job is then one worker of a run across sites,
             which may die, return and join. The loop must go over `steps`.
         run_name: The name of that run, equal at all sites. It tells a new run from a restart.
@@ -103,7 +104,7 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         *,
         params: Iterable[torch.Tensor | tuple[str, torch.Tensor] | dict[str, Any]] | None = None,
         set: _config.Overrides | None = None,
-        group: "ProcessGroup | DeviceMesh | Literal['node'] | None" = None,
+        group: "ProcessGroup | DeviceMesh | Literal['node', 'process'] | None" = None,
         site: str | os.PathLike[str] | None = None,
         run_name: str | None = None,
         offload: bool | None = None,
@@ -129,6 +130,7 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
             average_buffers=average_buffers,
             find_unused_parameters=find_unused_parameters,
             legacy=legacy,
+            names_workers=group is not None,
         )
         session = Session(
             options,
@@ -136,14 +138,17 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
             lambda: self._init_optimizer(model, inner, params),
             lambda: self.param_groups,
         )
-        training_class = LegacyTraining if legacy else Training
-        self._training = training_class(session)
-        self._training.sync_initial_model()
         base_state = types.SimpleNamespace(
             state_dict=super().state_dict, load_state_dict=super().load_state_dict
         )
-        self._training.run(base_state)
-        self._training_set = Trainings(self._training, session.model)
+        if session.plan.begins_exact:
+            self._training_set = StagedOptimizerTrainings(session, base_state)
+        else:
+            training = LegacyTraining(session) if legacy else Training(session)
+            training.sync_initial_model()
+            training.run(base_state)
+            self._training_set = Trainings(training, session.model)
+        self._training = self._training_set.base
         self._step_proxy = None if legacy else self._proxy
         if "lr" in self.param_groups[0]:
             self.defaults.setdefault("lr", self.param_groups[0]["lr"])  # Some schedulers read it.

@@ -6,7 +6,7 @@ That happens at an optimizer's first step, which all workers reach together.
 import gc
 import os
 from collections.abc import Callable
-from typing import Any
+from typing import Any, cast
 
 import torch
 
@@ -73,14 +73,14 @@ class _PendingTraining:
 
     def _start_training(self) -> None:
         optimizer = self.optimizer
-        owners = owners_of(self.optimizer)
+        owners = cast(list[PerOptimizerTrainings], owners_of(self.optimizer))
         base = owners[0].base.session
         assert isinstance(owners[0], PerOptimizerTrainings)
         if base.facts.is_elastic and len(pending := owners[0].pending_optimizers()) > 1:
             optimizer = OptimizerSet(pending)
 
         def prepare() -> tuple[torch.nn.Module, torch.optim.Optimizer]:
-            if len({owner.base.session.facts.method for owner in owners}) > 1:
+            if len({(type(owner), owner.facts.method) for owner in owners}) > 1:
                 raise ConfigError("an optimizer trains modules that have different methods")
             if len({tuple(owner.base.session.mesh.peer_groups) for owner in owners}) > 1:
                 raise ConfigError(
@@ -100,10 +100,11 @@ class _PendingTraining:
 
         # The largest mesh is used, so that an error in `prepare` reaches all processes.
         owners.sort(key=lambda owner: -len(owner.base.session.mesh.ranks))
-        options = owners[0].options
-        device = base.parameters.device
-        session = Session(options, device, prepare, lambda: optimizer.param_groups)
-        training = Training(session) if optimizer is self.optimizer else JointTraining(session)
+
+        def make_session(options: Options) -> Session:
+            return Session(options, base.parameters.device, prepare, lambda: optimizer.param_groups)
+
+        training = owners[0].new_training(owners, make_session)
         if owners[0].init_sync:
             training.sync_initial_model()
         training.run()
@@ -134,6 +135,14 @@ class PerOptimizerTrainings(DataParallelTrainings):
             parameters.flatten(facts.offsets, facts.bucket_ends[-1])
             parameters.release_views()
         self._search()
+
+    def new_training(
+        self, owners: list["PerOptimizerTrainings"], make_session: Callable[[Options], Session]
+    ) -> Training:
+        """Makes that of an optimizer which trains the models of `owners`, with this one first."""
+        session = make_session(self.options)
+        is_joint = isinstance(session.optimizer, OptimizerSet)
+        return JointTraining(session) if is_joint else Training(session)
 
     def _search(self) -> None:
         """Patches optimizers before their first step, which GradScaler might skip."""

@@ -95,27 +95,19 @@ class Training:
     _Reconciler = StateReconciler
 
     def __init__(self, session: Session) -> None:
-        self.session = session
-        self.stepper = Stepper(session)
-        if timetable := self.stepper.timetable:
-            timetable.set_tuner(AutoTuner(session, timetable))
         self.pid = os.getpid()
         self.is_open = False
         self.is_running = False
+        self.waits_at_close = True  # for the other processes; False after a crash
         self.step_source = StepSource.UNKNOWN
         self._last_record_id = 0
         _saved_state.prepare_distributed_saves()
-        self._reconciler = self._Reconciler(self.stepper)
-        mode_class = _overlap.mode_of(session)
-        self.mode = mode_class(self.stepper, self._reconciler, self._Guards(session))
+        self._use_session(session)
         self._on_close: list[Callable[[], None]] = []
-        self.averager = Averager(self.stepper, self._reconciler)
         self._unsynced_check = _checks.UnsyncedParameterCheck(session.model, synchronized)
         self._belongs_to_module = session.options.is_module and session.optimizer is not None
         mesh = session.mesh
         facts = session.facts
-        self._drift_check: ReplicaDriftCheck | None = None
-        self._collective_check: ScriptCollectiveCheck | None = None
         notes = list(facts.notes)
         if facts.workers == 1 and len(mesh.peer_groups) > 1 and not facts.replicated:
             notes.append(
@@ -136,6 +128,27 @@ class Training:
         session.connect()
         self.is_open = True
         _open[self] = None
+
+    def _use_session(self, session: Session) -> None:
+        self.session = session
+        self.stepper = Stepper(session)
+        if timetable := self.stepper.timetable:
+            timetable.set_tuner(AutoTuner(session, timetable))
+        self._reconciler = self._Reconciler(self.stepper)
+        mode_class = _overlap.mode_of(session)
+        self.mode = mode_class(self.stepper, self._reconciler, self._Guards(session))
+        self.averager = Averager(self.stepper, self._reconciler)
+        self._drift_check: ReplicaDriftCheck | None = None
+        self._collective_check: ScriptCollectiveCheck | None = None
+
+    def _replace_session(self, make_session: Callable[[], Session]) -> None:
+        """Starts another method on the same optimizer, at step 0. All processes call it."""
+        self._stop_checks()
+        self.mode.cancel_profile('method="auto" has changed its method')
+        self.session.close(wait=True, is_between_steps=True)
+        self._use_session(make_session())
+        self.session.connect()
+        self._start_method()
 
     @property
     def is_waiting(self) -> bool:
@@ -214,28 +227,36 @@ class Training:
         optimizer = self.session.optimizer
         if self.session.options.site is not None:
             _check_site_is_free(self.session.options.site)
-        self.mode.start()
+        self._start_method()
         self.is_running = True
         # A training that only averages gradients has neither, and never saves or loads.
         self._torch_state = cast(StateDictMethods, optimizer or base_state)
-        facts = self.session.facts
-        if facts.workers > 1 and not facts.workers_are_equal:
-            self._drift_check = ReplicaDriftCheck(self.stepper, synchronized)
-            self._collective_check = ScriptCollectiveCheck(self.session.mesh, facts.every_steps)
-            self.on_close(self._collective_check.close)
         if optimizer is None:
             return
         self._patch_optimizer(optimizer)
         # The script has loaded a checkpoint into the torch optimizer already.
         if _saved_state.KEY in optimizer.param_groups[0]:
-            torch_state, record = _saved_state.split_state(
-                self._torch_state.state_dict(), self.session
-            )
-            del optimizer.param_groups[0][_saved_state.KEY]
-            if record is not None:
-                self._resume(torch_state, record, None)
+            self._resume_from_optimizer()
         elif _optimizer_state.has_loaded_state(optimizer):
             self._warn_of_missing_record()
+
+    def _start_method(self) -> None:
+        self.mode.start()
+        facts = self.session.facts
+        if facts.workers > 1 and not facts.workers_are_equal:
+            self._drift_check = ReplicaDriftCheck(self.stepper, synchronized)
+            self._collective_check = ScriptCollectiveCheck(self.session.mesh, facts.every_steps)
+
+    def _stop_checks(self) -> None:
+        if self._collective_check is not None:
+            self._collective_check.close()
+
+    def _resume_from_optimizer(self) -> None:
+        assert self.session.optimizer is not None
+        torch_state, record = _saved_state.split_state(self._torch_state.state_dict(), self.session)
+        del self.session.optimizer.param_groups[0][_saved_state.KEY]
+        if record is not None:
+            self._resume(torch_state, record, None)
 
     def _resume(
         self,
@@ -393,10 +414,18 @@ class Training:
         if self._drift_check:
             self._drift_check.after_save()
         state = _saved_state.state_dict(
-            self.stepper, self._reconciler, torch_state, self.averager.backup, at_top
+            self.stepper,
+            self._reconciler,
+            torch_state,
+            self.averager.backup,
+            at_top,
+            self._record_of_stages(),
         )
         self._last_record_id = id(_saved_state.in_first_group(state))
         return state
+
+    def _record_of_stages(self) -> dict[str, str]:
+        return {}
 
     def load_state_dict(self, state_dict: dict[str, Any], needs_record: bool = False) -> None:
         torch_state, record = _saved_state.split_state(
@@ -453,6 +482,8 @@ class Training:
         self.averager.forget_kept()
         session = self.session
         drift_check = self._drift_check if is_end else None
+        self.waits_at_close = wait and not session.has_ended
+        self._stop_checks()
         for callback in self._on_close:
             callback()
         self.is_running = False

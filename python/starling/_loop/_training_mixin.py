@@ -8,7 +8,6 @@ from typing import Any
 import torch
 
 from starling._loop._trainings import Trainings
-from starling._loop.plan._auto_request import CHOICES, RECIPE, REVISION_KEY
 from starling._loop.profiling import _profile
 from starling._loop.stepping._schedulers import with_schedulers
 from starling._loop.stepping._steps import Idling
@@ -138,17 +137,17 @@ class TrainingMixin:
     @property
     def worker(self) -> int:
         """This process's worker: its rank, the number of its `group`, or the rank of its `site`."""
-        return self._trainings.base.session.plan.worker
+        return self._trainings.worker
 
     @property
     def workers(self) -> int:
         """The number of workers. With `site` it is an upper bound."""
-        return self._trainings.base.session.facts.workers
+        return self._trainings.facts.workers
 
     @property
     def members(self) -> list[int]:
         """The workers that make this step. With `site` they are known from `steps` on."""
-        return self._trainings.first.session.membership.members
+        return self._trainings.members
 
     @property
     def history(self) -> dict[str, Any]:
@@ -156,20 +155,12 @@ class TrainingMixin:
 
         `set={"faults": history}` replays them.
         """
-        first = self._trainings.first
-        history = first.session.membership.history
-        if first.stepper.timetable is not None:
-            history[CHOICES] = first.stepper.timetable.history()
-        if history and first.session.plan.asked.method == RECIPE:
-            history[REVISION_KEY] = first.session.facts.revision
-        return history
+        return self._trainings.history()
 
     @property
     def contributions(self) -> dict[int, float]:
         """Each worker's weight in the last average over all. Those without any are left out."""
-        first = self._trainings.first
-        shares = [] if first.is_waiting else first.session.engine.shares()
-        return {worker: share for worker, share in enumerate(shares) if share}
+        return self._trainings.contributions()
 
     @property
     def logged(self) -> dict[str, float]:

@@ -4,20 +4,28 @@ import contextlib
 import os
 import sys
 from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any
 
 import torch
+import torch.distributed as dist
 
 from starling import _loader_workers
 from starling._comm._stop_agreement import StopAgreement
 from starling._comm._terms import FrameworkReport
 from starling._loop import _abandoned, _first_step
+from starling._loop._ddp_arguments import process_group_of
 from starling._loop._training import Training
 from starling._loop.engine._membership import StopRequest
 from starling._loop.model._optimizer_state import has_trained
+from starling._loop.plan._auto_request import CHOICES, RECIPE, REVISION_KEY, Policies
+from starling._loop.plan._facts import Facts
 from starling._loop.plan._run_length import check_total
 from starling._loop.profiling import _profile
 from starling._loop.stepping._join import Join
 from starling._loop.stepping._mode import StepMode
+
+if TYPE_CHECKING:
+    from torch.distributed import ProcessGroup
 
 
 class Trainings:
@@ -151,19 +159,65 @@ class Trainings:
     def bytes_sent(self) -> int:
         return sum(training.session.bytes_sent for training in self._running)
 
+    @property
+    def facts(self) -> Facts:
+        return self.base.session.facts
+
+    @property
+    def policies(self) -> Policies:
+        return self.base.session.plan.asked.policies
+
+    @property
+    def worker(self) -> int:
+        return self.base.session.plan.worker
+
+    @property
+    def members(self) -> list[int]:
+        return self.first.session.membership.members
+
+    @property
+    def has_local_steps(self) -> bool:
+        return self.facts.every_steps > 1
+
+    def gradient_group(self) -> "ProcessGroup | None":
+        """Returns the processes that now average their gradients in every step, if any do."""
+        if self.facts.workers_are_equal:
+            return dist.group.WORLD
+        group = self.base.session.options.group
+        return None if group is None else process_group_of(group)
+
+    def history(self) -> dict[str, Any]:
+        first = self.first
+        history = first.session.membership.history
+        if first.stepper.timetable is not None:
+            history[CHOICES] = first.stepper.timetable.history()
+        if history and first.session.plan.asked.method == RECIPE:
+            history[REVISION_KEY] = first.session.facts.revision
+        return history
+
+    def contributions(self) -> dict[int, float]:
+        shares = [] if self.first.is_waiting else self.first.session.engine.shares()
+        return {worker: share for worker, share in enumerate(shares) if share}
+
+    def _norms(self) -> dict[int, float]:
+        norms = enumerate(self.first.session.engine.norms())
+        return {worker: norm for worker, norm in norms if norm != -1}
+
+    def _rejections(self) -> dict[int, float]:
+        counts = enumerate(self.first.session.engine.rejections_by_worker())
+        return {worker: count for worker, count in counts if count}
+
     def metrics(self) -> dict[str, float]:
-        session = self.first.session
-        values = session.membership.metrics()
+        values = self.first.session.membership.metrics()
         values["bytes_sent"] = self.bytes_sent
         if self.first.is_waiting:
             return values
-        engine = session.engine
-        weights = {worker: share for worker, share in enumerate(engine.shares()) if share}
-        norms = {worker: norm for worker, norm in enumerate(engine.norms()) if norm != -1}
+        weights = self.contributions()
+        norms = self._norms()
         values |= {f"weight/{worker}": weights.get(worker, 0.0) for worker in norms | weights}
         values |= {f"norm/{worker}": norm for worker, norm in norms.items()}
-        rejections = enumerate(engine.rejections_by_worker())
-        return values | {f"rejections/{worker}": count for worker, count in rejections if count}
+        rejections = self._rejections().items()
+        return values | {f"rejections/{worker}": count for worker, count in rejections}
 
     def join(self, throws: bool, of_active: bool) -> contextlib.AbstractContextManager[None]:
         def modes() -> list[StepMode]:
@@ -179,5 +233,8 @@ class Trainings:
                 yield
         finally:
             self._join = None
+        self._after_join()
+
+    def _after_join(self) -> None:
         if self._stop is not None:
             self._stop.after_join(self._engine_steps())

@@ -22,6 +22,13 @@ class BucketShares(NamedTuple):
     last_bucket_share: float
 
 
+class TimeShares(NamedTuple):
+    """The times of two other all-reduces, over that of the exact one among all processes."""
+
+    bfloat16: float
+    in_node: float
+
+
 @dataclasses.dataclass(frozen=True)
 class Measurement:
     """A measured or planned job, as JobMeasurement in cluster/job_measurement.h."""
@@ -33,7 +40,8 @@ class Measurement:
     ms_per_mb: float
     model_mb: float
     run_steps: int = 0
-    buckets: BucketShares | None = None
+    buckets: BucketShares | None = None  # Without these two, the chooser assumes usual ones.
+    shares: TimeShares | None = None
 
 
 @dataclasses.dataclass(frozen=True)

@@ -13,7 +13,11 @@ EXTRAPOLATION = f"That is extrapolated from runs of up to {_engine.MOST_MEASURED
 _printers: "weakref.WeakSet[ChoicePrinter]" = weakref.WeakSet()
 
 
-def describe_speedup(job: Job) -> list[str]:
+def print_message(sentences: list[str]) -> None:
+    print(f"starling: {' '.join(sentences)}\n", end="", file=sys.stderr, flush=True)
+
+
+def describe_speedup(job: Job, may_advise_all_reduce: bool = True) -> list[str]:
     """Returns the sentences on what the job gains over its fastest worker, and what limits that."""
     choice = job.choose()
     limit = job.limit()
@@ -23,7 +27,7 @@ def describe_speedup(job: Job) -> list[str]:
     ]
     if len(job.times.step_ms) > _engine.MOST_MEASURED_WORKERS:
         sentences.append(EXTRAPOLATION)
-    if exact := job.all_reduce_if_as_good():
+    if may_advise_all_reduce and (exact := job.all_reduce_if_as_good()):
         sentences.append(
             f"Plain all-reduce would be about as fast, with a goodput of "
             f'{exact.goodput:.2f}, and is exact: method="methods/allreduce".'
@@ -59,7 +63,10 @@ def describe(
                 f"Site {member} is slower, so under auto it trains in {count} of every "
                 f"{_engine.IDLE_PERIOD} steps; idle_steps=False turns that off."
             )
-    sentences += describe_speedup(job)
+    has_left_all_reduce = session.options.is_node_stage
+    sentences += describe_speedup(job, may_advise_all_reduce=not has_left_all_reduce)
+    if has_left_all_reduce:
+        sentences.append('Each node is a worker, as with group="node".')
     if job.limit() == COMPRESSION and plan.on_gpu and not session.is_state_on_gpu():
         sentences.append("The outer state is in host memory; on the GPU it would take less time.")
     return sentences
@@ -92,5 +99,4 @@ class ChoicePrinter:
         if choice == self._printed or not self._session.mesh.is_first or self._follows_another():
             return
         self._printed = choice
-        sentences = describe(job, result, members, self._session)
-        print(f"starling: {' '.join(sentences)}\n", end="", file=sys.stderr, flush=True)
+        print_message(describe(job, result, members, self._session))

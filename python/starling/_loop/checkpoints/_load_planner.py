@@ -13,8 +13,10 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, TypeGuard
 
 import torch
+import torch.distributed as dist
 
 from starling import _nested
+from starling._comm import _node_group
 from starling._gpu._pieces import on_host
 
 if TYPE_CHECKING:
@@ -28,7 +30,8 @@ LANES = "lanes"  # the number of lanes, which states from earlier releases lack
 PROPERTIES = "properties"  # what a site must still have when it resumes
 EDITS = "edits"  # whether the script was seen to change the weights between steps
 STAMP = "stamp"  # what tells the record's age (_record_age.py)
-OPTIONAL_KEYS = AUTO, EDITS, LANES, ORIGIN, PROPERTIES, STAMP
+STAGES = "stages"  # the SavedStages of method="auto" in one job
+OPTIONAL_KEYS = AUTO, EDITS, LANES, ORIGIN, PROPERTIES, STAGES, STAMP
 _Path = tuple[str | int, ...]
 
 # The records that loads have filled in since the last step, by id. A framework that rebuilds the
@@ -38,6 +41,10 @@ _filled: dict[int, dict[str, Any]] = {}
 
 def take_filled(record_id: int) -> dict[str, Any] | None:
     return _filled.pop(record_id, None)
+
+
+def peek_filled(record_id: int) -> dict[str, Any] | None:
+    return _filled.get(record_id)
 
 
 def forget_filled() -> None:
@@ -134,6 +141,9 @@ class _LoadTarget:
             if f"{_name(path)}.format" in self._stored:
                 record = self._value_at(path)
                 _filled[id(record)] = record
+                if STAGES in record:
+                    self._request_any_stage(path)
+                    continue
             # A partial load keeps what the checkpoint lacks, and the script may count on that.
             if not getattr(self._planner, "allow_partial_load", False) and self._lacks_any(path):
                 self._fit_record(path)
@@ -165,6 +175,25 @@ class _LoadTarget:
                 planner.state_dict.pop(name, None)
         self._repeats = repeats
         return kept
+
+    def _request_any_stage(self, path: _Path) -> None:
+        """Asks for the record as it is stored, since the stage decides its keys and its workers."""
+        record = self._value_at(path)
+        for key in list(record):
+            self._drop((*path, key))
+        saved_paths = self._saved_metadata.planner_data
+        stored = {name: saved_paths[name][len(path) :] for name in self._stored_below(path)}
+        workers = {inner[1] for inner in stored.values() if len(inner) > 2} - {"shared"}
+        worker = dist.get_rank()
+        if (STAGES,) in stored.values():
+            worker = _node_group.layout_of_job(torch.device("cpu")).node_of_rank[worker]
+        own = f"worker {worker}" if f"worker {worker}" in workers else min(workers, default="")
+        for name, inner in stored.items():
+            if len(inner) <= 2 or inner[1] in ("shared", own):
+                parent = record
+                for key in inner[:-1]:
+                    parent = parent.setdefault(key, {})
+                parent[inner[-1]] = self._request(name, (*path, *inner))
 
     def _lacks_any(self, path: _Path) -> bool:
         missing = self._planner.state_dict.keys() - self._stored

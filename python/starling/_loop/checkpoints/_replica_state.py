@@ -3,7 +3,7 @@
 from typing import Any
 
 from starling import _nested
-from starling._loop.checkpoints._load_planner import KEY, ORIGIN
+from starling._loop.checkpoints._load_planner import AUTO, KEY, ORIGIN, STAGES
 
 _UNSHARDED = "shard 0 of 1"
 _OF_PROCESS = "buffers", "bytes_sent", "steps", "tokens"
@@ -20,11 +20,16 @@ def steps_in(value: object) -> list[int]:
     return [group[KEY]["steps"] for group in _nested.search(value, _is_group_with_steps)]
 
 
+def _is_of_replicas(state: dict[str, Any]) -> bool:
+    """Whether it is of a site, or of method="auto" while that is all-reduce."""
+    return ORIGIN in state or (STAGES in state and AUTO not in state)
+
+
 def _site_records(value: object) -> list[dict[str, Any]]:
-    """Returns the worker's record of each state, or none unless all are of an unsharded site."""
+    """Returns the worker's record of each state, or none unless the processes are replicas."""
     states = [group[KEY] for group in _nested.search(value, _is_group_with_steps)]
     shards = [state[key] for state in states for key in state if key.split(",")[0] == _UNSHARDED]
-    if len(shards) < len(states) or not all(ORIGIN in state for state in states):
+    if len(shards) < len(states) or not all(map(_is_of_replicas, states)):
         return []
     return [part for shard in shards for key, part in shard.items() if key != "shared"]
 

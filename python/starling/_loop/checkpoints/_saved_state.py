@@ -13,7 +13,7 @@ share, such as DiLoCo's anchor, and each worker's own state.
 
 import enum
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 import torch
 
@@ -36,6 +36,7 @@ EDITS = _load_planner.EDITS
 LANES = _load_planner.LANES
 ORIGIN = _load_planner.ORIGIN
 PROPERTIES = _load_planner.PROPERTIES
+STAGES = _load_planner.STAGES
 STEP_SOURCE = "step_source"  # only in a record that replaces an outdated one
 Record = dict[str, Any]
 
@@ -84,6 +85,14 @@ def bare_record(session: Session, steps: int, cause: str) -> Record:
     if not facts.replicated:
         record["loss"] = cause
     return record
+
+
+def record_of_change(session: Session, steps: int, bytes_sent: int) -> Record:
+    """Returns a record with which a method takes over from all-reduce, and so loses nothing."""
+    engine = {"steps": torch.tensor([steps], device="cpu")}
+    record = bare_record(session, steps, cause="")
+    record |= {"worker": session.plan.worker, LANES: session.next_lanes}
+    return record | {"engine": engine, "bytes_sent": bytes_sent}
 
 
 def prepare_distributed_saves() -> None:
@@ -164,6 +173,7 @@ def state_dict(
     torch_state: dict[str, Any],
     backup: LocalModelBackup | None,
     at_top: bool,
+    further: Record,
 ) -> dict[str, Any]:
     """Returns `torch_state`, the optimizer's own state_dict, with Starling's state added."""
     session = stepper.session
@@ -173,8 +183,11 @@ def state_dict(
         return torch_state
     prepare_distributed_saves()
     _torch_internals.before_load_plans(_load_planner.fit_to_checkpoint)
-    record = _record(stepper, reconciler, backup)
-    if not {"state", "param_groups"} <= torch_state.keys():  # The optimizer has a form of its own.
+    record = _record(stepper, reconciler, backup) | further
+    is_plain = {"state", "param_groups"} <= torch_state.keys()
+    if is_plain and session.options.is_exact_stage and session.options.is_module:
+        del record["parameters"]  # They are the model's, which the script saves as under DDP.
+    if not is_plain:  # The optimizer has a form of its own.
         return {**torch_state, KEY: record}
     engine = record["engine"]
     replicated = session.facts.replicated
@@ -261,6 +274,45 @@ def without_record(state: Mapping[str, Any]) -> dict[str, Any]:
     if groups := plain.get("param_groups"):
         plain["param_groups"] = [{k: v for k, v in one.items() if k != KEY} for one in groups]
     return plain
+
+
+def with_record_of(
+    source: Mapping[str, Any], torch_state: dict[str, Any], at_top: bool
+) -> dict[str, Any]:
+    state = dict(torch_state)
+    if in_group := in_first_group(source):
+        first, *others = torch_state["param_groups"]
+        state["param_groups"] = [{**first, KEY: in_group}, *others]
+    if KEY in source and (at_top or not in_group):
+        state[KEY] = source[KEY]
+    return state
+
+
+class RecordSummary(NamedTuple):
+    """What tells the stage of a record, before any training has checked it."""
+
+    steps: int
+    keeps_local_steps: bool
+    stages: str | None
+
+
+def summary_of(state: Mapping[str, Any], last_record_id: int) -> RecordSummary | None:
+    """Returns None if there is no record, or if it is outdated or damaged."""
+    try:
+        in_group = in_first_group(state)
+        filled = _load_planner.peek_filled(last_record_id if in_group is None else id(in_group))
+        record = state.get(KEY) or filled or in_group
+        if record is in_group and not filled:
+            if (
+                record is None
+                or _record_age.steps_since(record, state.get("state", {})) is not None
+            ):
+                return None
+        steps = record["engine"]["steps"] if KEY in state else record["steps"]
+        keeps_local_steps = '"overlapped_diloco"' in record["method"]
+        return RecordSummary(int(steps), keeps_local_steps, record.get(STAGES))
+    except (KeyError, TypeError, AttributeError):
+        return None
 
 
 def _in_place_of_outdated(session: Session, saved_at: int, steps_since: int) -> Record:

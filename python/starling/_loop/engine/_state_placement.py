@@ -58,6 +58,17 @@ def _observe_failed_allocations() -> None:
     _torch_internals.on_gpu_out_of_memory(_advise_on_failed_allocation)
 
 
+def _usable_bytes(device: torch.device) -> int:
+    free, total = torch.cuda.mem_get_info(device)
+    allowed = int(total * torch.cuda.get_per_process_memory_fraction(device))
+    return min(free + torch.cuda.memory_reserved(device), allowed)
+
+
+def has_room_on_gpu(size: StateSize, device: torch.device) -> bool:
+    """Whether a state takes at most half of what the job's peak so far leaves free."""
+    return size.gpu_bytes() <= (_usable_bytes(device) - torch.cuda.max_memory_reserved(device)) / 2
+
+
 class StatePlacement:
     """Watches the peak of one GPU's memory, and takes at most half of what that leaves free."""
 
@@ -83,11 +94,8 @@ class StatePlacement:
             self._has_failed = True
 
     def _free_at_peak(self) -> int:
-        device = self._device
-        self._peak = max(self._peak, torch.cuda.max_memory_reserved(device))
-        free, total = torch.cuda.mem_get_info(device)
-        allowed = int(total * torch.cuda.get_per_process_memory_fraction(device))
-        return min(free + torch.cuda.memory_reserved(device), allowed) - self._peak
+        self._peak = max(self._peak, torch.cuda.max_memory_reserved(self._device))
+        return _usable_bytes(self._device) - self._peak
 
     def before_update(self, state: MovableState, has_trained: bool, mixes: bool) -> None:
         """Moves the state if need be. The step's backward pass has ended."""

@@ -7,6 +7,16 @@ from starling import _warnings
 from starling._errors import ConfigError
 
 
+def checked_count(tokens: float) -> float:
+    try:
+        number = float(tokens)
+    except (TypeError, ValueError, RuntimeError):
+        number = math.nan
+    if not 0 <= number < math.inf:
+        raise ConfigError(f"add_tokens() takes a number that is at least 0, not {tokens!r}")
+    return number
+
+
 @dataclasses.dataclass
 class TokenCounter:
     """The tokens that a process has reported with add_tokens() since the last mixing."""
@@ -46,12 +56,7 @@ class TokenCounter:
         )
 
     def add(self, tokens: float, is_first_step: bool) -> None:
-        try:
-            number = float(tokens)
-        except (TypeError, ValueError, RuntimeError):
-            number = math.nan
-        if not 0 <= number < math.inf:
-            raise ConfigError(f"add_tokens() takes a number that is at least 0, not {tokens!r}")
+        number = checked_count(tokens)
         if self.are_taken and not (self.are_weights or is_first_step):
             raise ConfigError(
                 "call add_tokens() from the first step on, before step(), if only with 0"

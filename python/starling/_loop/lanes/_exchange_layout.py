@@ -7,9 +7,10 @@ There are three ways.
   which may differ, and exchanges that outlast their step.
 """
 
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 import torch
+import torch.distributed as dist
 
 from starling import _engine
 from starling._comm._intra_worker_group import IntraWorkerGroup
@@ -54,7 +55,8 @@ class ExchangeLayout:
         self._options = options
         self._plan = plan
         facts = plan.facts
-        shard_layout = ShardLayout(mesh, plan.parameters)
+        node = cast(dist.ProcessGroup, options.group) if options.is_node_stage else None
+        shard_layout = ShardLayout(mesh, plan.parameters, node)
         self.shard_layout = shard_layout
         self._why_no_resharding = self._find_resharding_obstacle()
         self.lanes: list[LanePlan] = []  # of all processes, if the outer step runs in lanes

@@ -104,10 +104,9 @@ class LaneEngine:
         lanes = self._lanes
         facts = self._plan.facts
         self._plan.parameters.write()
-        lanes.begin_outer_step(self._tokens or 0)
         mixing_step = step if self._mixes else step - max(facts.delay, 1)
         own_needs = {lane: _needs_of(lane, step, mixing_step) for lane in lanes.local}
-        needs = lanes.gather([*own_needs.values()])
+        needs = lanes.begin_outer_step(self._tokens or 0, [*own_needs.values()])
         for lane, need in own_needs.items():
             lane.weights.allocate(need.weights)
         lanes.push_weights([need.weights for need in needs])

@@ -410,11 +410,16 @@ class Lanes:
         for lane in self.local:
             lane.mark_pulled()
 
-    def begin_outer_step(self, tokens: float = 0) -> None:
-        """Sums the worker's tokens and ends the pending step, before the lanes' state changes."""
-        self._tokens = sum(self.executor.intra_group.gather(tokens))
+    def begin_outer_step(self, tokens: float = 0, of_local: Sequence[_T] = ()) -> list[_T]:
+        """Sums the worker's tokens and ends the pending step, before the lanes' state changes.
+
+        The same collective does for `of_local` what `gather` would.
+        """
+        by_process = self.executor.intra_group.gather((tokens, of_local))
+        self._tokens = sum(count for count, _ in by_process)
         if self._pending_step is not None:
             self._pending_step.end()
+        return [value for _, values in by_process for value in values]
 
     def leave_in_flight(self) -> None:
         def drain(intra_group: IntraWorkerGroup) -> None:

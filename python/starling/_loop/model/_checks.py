@@ -26,7 +26,7 @@ def _is_due(count: int) -> bool:
     return count & (count - 1) == 0 or count % 1024 == 0
 
 
-class _AsyncHostFlags:
+class AsyncHostFlags:
     """Copies boolean flags from the device to the host without blocking.
 
     A host that runs ahead of its GPU reads them in a later step.
@@ -70,7 +70,7 @@ class WeightEditCheck:
 
     def __init__(self, comm: Communicator, parameters: Parameters) -> None:
         self._parameters = parameters
-        self._flags = _AsyncHostFlags(1, comm)
+        self._flags = AsyncHostFlags(1, comm)
         self._marked: _WeightSnapshot | None = None
 
     def _snapshot(self) -> _WeightSnapshot:
@@ -159,7 +159,7 @@ class ReplicaEqualityCheck:
         self._by_sample = by_sample
         self._count = 0
         self._warned = False
-        self._flags = _AsyncHostFlags(len(parameters.params), comm)
+        self._flags = AsyncHostFlags(len(parameters.params), comm)
 
     def count_from(self, step: int) -> None:
         self._count = step

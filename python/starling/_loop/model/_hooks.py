@@ -82,6 +82,31 @@ def after_gradient(parameter: torch.Tensor, hook: Callable[..., None]) -> Remova
     return handle
 
 
+def after_whole_backward(callback: Callable[[], None]) -> None:
+    """Calls `callback` at the end of the script's backward pass, which is running."""
+
+    @not_compiled
+    def at_end() -> None:
+        # Reentrant checkpointing runs a backward pass inside a node of the real one.
+        if (outer := _torch_internals.running_node()) is None:
+            callback()
+        else:
+            outer.register_hook(lambda *_: _torch_internals.after_backward(queue_last))
+
+    def queue_last() -> None:
+        _torch_internals.after_backward(at_end)
+
+    queue_last()
+
+
+def gets_gradient(parameter: torch.Tensor) -> bool:
+    """Returns whether the running backward pass reaches `parameter`."""
+    if not parameter.requires_grad:
+        return False
+    with torch.enable_grad():
+        return _torch_internals.will_run(torch.autograd.graph.get_gradient_edge(parameter).node)
+
+
 def _modules_with_parameters(model: torch.nn.Module) -> list[torch.nn.Module]:
     return [module for module in model.modules() if list(module.parameters(recurse=False))]
 

@@ -131,14 +131,18 @@ def _check_wrappers(model: torch.nn.Module, group: Sequence[int] | None) -> bool
 
 
 def of_model(
-    model: torch.nn.Module, groups: Groups, group: Sequence[int] | None, also: Collection[str]
+    model: torch.nn.Module,
+    groups: Groups,
+    group: Sequence[int] | None,
+    also: Collection[str],
+    is_averaged: bool,
 ) -> "Parameters":
     """Returns the parameters of `groups` that are trained, or are named in `also`.
 
-    `group` has a worker's ranks.
+    `group` has a worker's ranks. With `is_averaged`, Starling itself averages its gradients.
     """
     _reshard(model)
-    sharded = _check_wrappers(model, group)
+    sharded = _check_wrappers(model, None if is_averaged else group)
     parameters = Parameters(model, groups, also, sharded)
     if sharded or parameters.has_half:
         return CopiedParameters(model, groups, also, sharded)

@@ -48,7 +48,10 @@ class ShardLayout:
     All of the worker's processes find the same layout.
     """
 
-    def __init__(self, mesh: WorkerMesh, parameters: Parameters) -> None:
+    def __init__(
+        self, mesh: WorkerMesh, parameters: Parameters, replicas: "dist.ProcessGroup | None"
+    ) -> None:
+        """`replicas` are the worker's processes if neither DDP nor FSDP2 connects them."""
         self.processes = len(mesh.worker_ranks)
         self.rank = mesh.rank_in_worker
         self.shards = self.processes if parameters.sharded else 1
@@ -68,10 +71,11 @@ class ShardLayout:
         if parameters.sharded:
             self._inspect_shards(tensors)
         else:
-            modules = parameters.model.modules()
-            ddp = next(module for module in modules if isinstance(module, DistributedDataParallel))
-            self.group = ddp.process_group
-            self.replicas = ddp.process_group
+            wrappers = (
+                m for m in parameters.model.modules() if isinstance(m, DistributedDataParallel)
+            )
+            self.group = replicas or next(wrappers).process_group
+            self.replicas = self.group
         self.is_regular &= self.group is not None and ranks_of(self.group) == [*mesh.worker_ranks]
 
     def _inspect_shards(self, tensors: Sequence[torch.Tensor]) -> None:

@@ -2,11 +2,13 @@
 
 import os
 from collections.abc import Iterator, Mapping
-from typing import NamedTuple
+from typing import Any, NamedTuple, cast
 
 from starling import _config
 from starling._errors import ConfigError
+from starling._loop.plan import _stages
 from starling._loop.plan._options import Options
+from starling._loop.plan._stages import Stage
 
 RECIPE = "methods/slow_link"
 FIRST_REVISION = "methods/slow_link_v1"  # what version 0.6.0 means by RECIPE
@@ -19,6 +21,10 @@ REVISION_KEY = "revision"  # in a history of RECIPE, unless that was made for FI
 RECIPE_KEY = "recipe"  # in `set`, and in a choice that was not made for EARLIER_RECIPE
 EXACT_AVERAGE_KEY = "exact_average"  # in `set`
 ADAPT_KEY = "adapt"  # in `set`
+BUCKET_MB = "train.bucket_mb"
+
+# Overrides that mean something under all-reduce too. Any other one asks for the recipe.
+_OF_ANY_STAGE = {BUCKET_MB, "mixing.timeout_seconds", "seed", "workers_per_node"}
 
 # Overrides that tune the rule of EARLIER_RECIPE, or that fragments cannot follow.
 _NEED_EARLIER_RECIPE = {
@@ -66,6 +72,13 @@ class MethodRequest(NamedTuple):
     recorded_choices: object = None  # of a history that is replayed
     adoptable: tuple[str, ...] = ()  # the recipes that a checkpoint or other sites may impose
     adapts: bool = True
+    may_begin_exact: bool = False  # Neither `set` nor its history asks for the recipe.
+    recorded_stages: list[Stage] | None = None
+
+    @property
+    def bucket_mb(self) -> float | None:
+        value = _flattened(self.overrides).get(BUCKET_MB)
+        return None if value is None else float(value)
 
     @property
     def compresses_average(self) -> bool:
@@ -89,6 +102,17 @@ def _nested_paths(overrides: object) -> Iterator[str]:
 def _paths(overrides: object) -> set[str]:
     """Returns the paths that overrides set, those within dicts included."""
     return set(_nested_paths(overrides))
+
+
+def _flattened(overrides: object) -> dict[str, Any]:
+    """Returns the values that overrides set by their whole paths, also those within dicts."""
+    found = {}
+    for path, value in overrides.items() if isinstance(overrides, Mapping) else ():
+        if isinstance(value, Mapping):
+            found.update({f"{path}.{inner}": one for inner, one in _flattened(value).items()})
+        else:
+            found[path] = value
+    return found
 
 
 def _recipe_of_history(choices: object) -> object:
@@ -138,13 +162,25 @@ def _resolve_named(given: _config.Overrides | None) -> MethodRequest:
 
 def _resolve_auto(given: _config.Overrides | None) -> MethodRequest:
     if not isinstance(given, Mapping):
-        return MethodRequest(RECIPE, given, _policies_of_auto(), adoptable=RECIPES)
+        return MethodRequest(
+            RECIPE, given, _policies_of_auto(), adoptable=RECIPES, may_begin_exact=not given
+        )
     overrides = dict(given)
     recipe = overrides.pop(RECIPE_KEY, None)
     is_exact = _pop_flag(overrides, EXACT_AVERAGE_KEY, False)
     adapts = _pop_flag(overrides, ADAPT_KEY, True)
     history = _pop_history(overrides, {CHOICES, REVISION_KEY})
     choices = history.get(CHOICES)
+    stages = None
+    if _stages.has_stages(choices):
+        stages = _stages.stages_in(cast(list[object], choices))
+        choices = _stages.choices_of_recipe(cast(list[object], choices))
+    names_recipe = recipe is not None or not _flattened(overrides).keys() <= _OF_ANY_STAGE
+    may_begin_exact = stages is not None or not (names_recipe or choices)
+    if stages is not None and names_recipe:
+        raise ConfigError(
+            "this history begins with all-reduce, so set= can name neither a recipe nor its fields"
+        )
     if recipe is None:
         recipe = _recipe_of_history(choices)
     paths = _paths(overrides)
@@ -157,11 +193,24 @@ def _resolve_auto(given: _config.Overrides | None) -> MethodRequest:
         name = _revision_of(history)
     sets_interval = INTERVAL in paths
     policies = _policies_of_auto(compresses_average=not is_exact)
-    return MethodRequest(name, overrides, policies, sets_interval, choices, adoptable, adapts)
+    return MethodRequest(
+        name,
+        overrides,
+        policies,
+        sets_interval,
+        choices,
+        adoptable,
+        adapts,
+        may_begin_exact,
+        stages,
+    )
 
 
 def resolve(options: Options) -> MethodRequest:
     method = options.method
+    if options.is_exact_stage:
+        given = _flattened(options.overrides)
+        return MethodRequest(_stages.ALL_REDUCE, {k: given[k] for k in given if k in _OF_ANY_STAGE})
     # A config file of such a name stays what it was in releases.
     if method not in ("auto", RECIPE) or os.path.isfile(str(method)):
         return MethodRequest(method, options.overrides)

@@ -8,6 +8,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 import torch
+import torch.distributed as dist
 
 from starling import _config, _engine
 from starling._comm._terms import Agreement, Recipes, Term
@@ -111,7 +112,7 @@ class Plan:
         has_inner = optimizer is not None or options.gradients_only
         self.has_inner = has_inner
         parameters = _parameters.of_model(
-            model, groups, mesh.worker_ranks if has_group else None, also
+            model, groups, mesh.worker_ranks if has_group else None, also, options.is_node_stage
         )
         self.parameters = parameters
         if parameters.has_half and not has_inner:
@@ -133,6 +134,7 @@ class Plan:
         # A GPU gains nothing from small pieces, unless they overlap with the backward pass.
         self.is_whole = not (mesh.has_cpus or options.in_backward)
         saves_memory = self.is_whole and not (options.deterministic or options.legacy)
+        may_defer = not (options.in_backward or (has_group and options.legacy))
         self.asked = asked or _auto_request.resolve(options)
         source = _config.source(self.asked.method)
         self._request: _engine.PlanRequest = dict(
@@ -153,7 +155,7 @@ class Plan:
             sharded=parameters.sharded,
             one_update=one_update or self.is_whole,
             may_send_x=not (options.legacy or options.deterministic or parameters.is_copy),
-            may_defer=not (options.in_backward or (has_group and options.legacy)),
+            may_defer=may_defer and not options.is_exact_stage,
             saves_gpu_memory=saves_memory,
             narrow_vectors=False,
             rehearse=mesh.is_first,
@@ -169,7 +171,8 @@ class Plan:
             ],
         )
         self._plan_in_engine()
-        if self.facts.replicated and parameters.has_half and not options.legacy:
+        sends_gradients = self.facts.replicated and not options.is_exact_stage
+        if sends_gradients and parameters.has_half and not options.legacy:
             self._send_as_ddp_does()
         if saves_memory and has_inner:
             in_place_class = self._choose_in_place_class()
@@ -182,11 +185,13 @@ class Plan:
                 'method="auto" chooses no interval with process_group=, train.sync_seconds or '
                 f"another algorithm, so mixing.every_steps stays {self.facts.every_steps}"
             )
+        self._check_stages()
         if len(optimizers_in(optimizer)) > 1:
             self._check_with_several_optimizers()
         if options.process_group is not None:
             self._check_with_process_group()
-        if self.inner and self.facts.workers > 1 and not (self.facts.replicated or options.legacy):
+        stays_replicated = self.facts.replicated and not options.is_exact_stage
+        if self.inner and self.facts.workers > 1 and not (stays_replicated or options.legacy):
             self.inner.require_local()
         self.sum_over_shards = None
         if len(mesh.peer_groups) > 1 and self.facts.takes_tokens:
@@ -276,6 +281,8 @@ class Plan:
         parameters = self.parameters
         if not (parameters.is_copy and parameters.are_dense):
             return None
+        if self._options.is_exact_stage:
+            return InPlaceParameters
         if facts.has_outer_step or (facts.algorithm == "gossip" and not facts.compresses):
             return InPlaceParameters
         dtype, *others = parameters.sizes_by_type()
@@ -306,6 +313,34 @@ class Plan:
                 "the trained parameters have several types, so all gradients travel in float32, "
                 'where DDP sends each in its own; choose with set={"mixing.precision": "BF16"} or '
                 '"F32"'
+            )
+
+    @property
+    def begins_exact(self) -> bool:
+        """Whether this is method="auto" in one job, and the script leaves the workers to it."""
+        options = self._options
+        is_one_job = options.site is None and options.process_group is None
+        tunes_recipe = options.in_backward or options.legacy or options.lanes is not None
+        is_supported = torch.__version__ >= "2.7" and dist.get_backend() != "mpi"
+        is_open = is_one_job and not (options.names_workers or tunes_recipe)
+        return self.asked.may_begin_exact and self.has_inner and is_open and is_supported
+
+    def _check_stages(self) -> None:
+        options = self._options
+        if self.begins_exact or not self.asked.policies.chooses_timetable:
+            return
+        if self.asked.recorded_stages is not None:
+            raise ConfigError(
+                'this history is of method="auto" with its own choice of workers, so it takes '
+                "none of group=, site=, process_group=, lanes= and in_backward="
+            )
+        per_node = self._mesh.workers_per_node
+        is_ungrouped = not (options.names_workers or options.site or options.process_group)
+        if is_ungrouped and 1 < per_node < self._mesh.workers:
+            self._add_note(
+                'with these arguments method="auto" runs its recipe with a worker for each '
+                f'process. group="node" would make a worker of each node, whose traffic is then at '
+                f'least {per_node} times smaller. group="process" keeps the workers as they are'
             )
 
     def _check_with_several_optimizers(self) -> None:
@@ -347,6 +382,8 @@ class Plan:
     def _needs_g(self) -> bool:
         """Returns False where only the torch optimizer reads the gradients."""
         options = self._options
+        if options.is_exact_stage:
+            return False
         if self.inner is None or options.legacy or options.in_backward:
             return True
         # A script may clip sparse gradients, which g has made dense by then.

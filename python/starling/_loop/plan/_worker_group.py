@@ -29,7 +29,7 @@ def _is_wrapped(model: object) -> bool:
 
 def group_of(
     model: object,
-    group: "ProcessGroup | DeviceMesh | Literal['node'] | None",
+    group: "ProcessGroup | DeviceMesh | Literal['node', 'process'] | None",
     site: str | os.PathLike[str] | None,
 ) -> "ProcessGroup | DeviceMesh | None":
     """Returns the processes that form this worker, or None for this process with a plain model.
@@ -37,10 +37,14 @@ def group_of(
     At a site they are the whole job. All processes call it together.
     """
     if isinstance(group, str):
-        if group != "node":
-            raise ConfigError(f'group is "node", a ProcessGroup or a DeviceMesh, not {group!r}')
+        if group not in ("node", "process"):
+            raise ConfigError(
+                f'group is "node", "process", a ProcessGroup or a DeviceMesh, not {group!r}'
+            )
         if site is not None:
             raise ConfigError("with site= the whole job is one worker; leave out group=")
+        if group == "process":
+            return None
         node = group_of_node(_device.of(model))
         return node if _is_wrapped(model) or node.size() > 1 else None
     if site is None or group is not None or not (dist.is_available() and dist.is_initialized()):

@@ -91,13 +91,17 @@ class StepMode:
         can_take = _hooks.HAS_GRADIENT_HOOKS and not self._session.parameters.sharded
         return self._on_gradient if self._session.options.group is None or can_take else None
 
+    @property
+    def syncs(self) -> bool:
+        return self._syncs
+
     def set_syncs(self, syncs: bool) -> bool:
         """Sets whether backward passes may communicate, and returns the previous setting."""
         previous = self._syncs
         self._syncs = syncs
         return previous
 
-    def _may_sync(self) -> bool:
+    def may_sync(self) -> bool:
         # A script that was written for DDP sets DDP's flag on the model.
         return self._syncs and all(
             vars(module).get("require_backward_grad_sync", True)
@@ -213,7 +217,7 @@ class StepMode:
             self._take_gradient(index, phase)
 
     def _take_gradient(self, index: int, phase: Phase) -> None:
-        if self._sends_in_backward and phase is Phase.IDLE and self._may_sync():
+        if self._sends_in_backward and phase is Phase.IDLE and self.may_sync():
             self._sends_in_backward = False
             self._send_early()
         self._session.parameters.take(index)
@@ -285,8 +289,11 @@ class StepMode:
                 session.average_buffers(stepper.steps)
             elif self._active is None:
                 self._guards.keep_equal()
+        self._end_step_of_profile()
+
+    def _end_step_of_profile(self) -> None:
         profiler = self.set_profiler(None)
-        if profiler is not None and profiler.end_step(stepper):
+        if profiler is not None and profiler.end_step(self._stepper):
             self.set_profiler(profiler)
 
     def _end_in_engine(self) -> None:

@@ -9,12 +9,15 @@ from starling._errors import RunError
 from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
-from starling._loop.model._hooks import not_compiled
+from starling._loop.model._hooks import after_whole_backward
+from starling._loop.stepping._exact import ExactMode
 from starling._loop.stepping._guards import StepGuards
 from starling._loop.stepping._mode import StepMode
 
 
 def mode_of(session: Session) -> type[StepMode]:
+    if session.options.is_exact_stage:
+        return ExactMode
     if not session.facts.defers_update:
         return InBackwardMode if session.options.in_backward else StepMode
     if not session.options.gradients_only:
@@ -41,7 +44,7 @@ class _BucketedMode(StepMode):
         if phase is not Phase.REDUCING:
             if phase is Phase.REDUCED:
                 self._reduce_again()
-            if not self._may_sync():
+            if not self.may_sync():
                 self._is_unreduced = True
                 super()._take_gradient(index, phase)
                 return
@@ -78,16 +81,10 @@ class _BucketedMode(StepMode):
         self._stepper.enter(Phase.IDLE)  # Averaging the mean once more leaves it as it is.
 
     def _call_after_backward(self) -> None:
-        _torch_internals.after_backward(self._after_backward)
+        after_whole_backward(self._after_backward)
 
-    @not_compiled
     def _after_backward(self) -> None:
-        # Reentrant checkpointing runs a backward pass inside a node of the real one.
-        if (outer := _torch_internals.running_node()) is not None:
-            outer.register_hook(
-                lambda *_: _torch_internals.after_backward(self._call_after_backward)
-            )
-        elif self._seen:
+        if self._seen:
             self._reduce()
 
     def _reduce(self) -> None:
@@ -152,7 +149,7 @@ class DeferredUpdateMode(_BucketedMode):
         self._is_unreduced = True
         if self._session.parameters.sharded:
             self._session.parameters.take(index)
-        if not self._seen and self._may_sync():
+        if not self._seen and self.may_sync():
             self._seen.add(index)
             # DDP and FSDP2 finish the group's gradients in callbacks, which must come first.
             _torch_internals.after_backward(self._call_after_backward)

@@ -1,0 +1,273 @@
+"""In one job method="auto" begins with DDP's bits, and its checkpoints there are DDP's too."""
+
+import contextlib
+import itertools
+import math
+import pathlib
+import tempfile
+import unittest
+
+import apis
+import starling
+import torch
+import torch.distributed as dist
+import torch.distributed.checkpoint as dcp
+from apis import APIS, told
+from fake_times import pretend_waits
+from staged_jobs import count_models, load, printed, recipes_of, saved, started, wide_net
+from torch import nn
+from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
+from torch.utils.checkpoint import checkpoint
+from workers import assert_same, loss, on, run, train
+
+SMALL_BUCKETS = {"bucket_cap_mb": 0.001}
+
+
+def accumulate(loop, syncs_each=False, scaler=None):
+    for step in range(5):
+        for part in range(3):
+            with contextlib.nullcontext() if syncs_each or part == 2 else loop.api.no_sync():
+                value = loss(loop.model, 3 * step + part)
+                if scaler and step == 2 and dist.get_rank() == 1:
+                    value = value * math.inf
+                (scaler.scale(value) if scaler else value).backward()
+        if scaler and step % 2:
+            scaler.unscale_(loop.optimizer)
+        if not scaler or step % 2:
+            nn.utils.clip_grad_norm_(loop.model.parameters(), 0.5)
+        if scaler:
+            scaler.step(loop.optimizer)
+            scaler.update()
+        else:
+            loop.optimizer.step()
+        loop.optimizer.zero_grad(set_to_none=step != 1)
+    return loop.model
+
+
+class Branches(nn.Module):
+    """One layer is never used, and another only by one process in some steps."""
+
+    def __init__(self):
+        super().__init__()
+        self.net = wide_net()
+        self.never = nn.Linear(3, 3)
+        self.rare = nn.Linear(3, 3)
+        self.calls = 0
+
+    def forward(self, x):
+        self.calls += 1
+        y = self.net(x)
+        return self.rare(y) if self.calls % 3 == 0 and dist.get_rank() == 1 else y
+
+
+class SharedInCheckpoints(nn.Module):
+    """Its middle layer gets two gradients in a backward pass, which DDP refuses."""
+
+    def __init__(self):
+        super().__init__()
+        torch.manual_seed(0)
+        self.layers = nn.ModuleList([nn.Linear(5, 30), nn.Linear(30, 30), nn.Linear(30, 3)])
+        self.recomputes = True
+
+    def forward(self, x):
+        first, shared, last = self.layers
+        x = first(x)
+        for _ in range(2):
+            x = checkpoint(shared, x, use_reentrant=True) if self.recomputes else shared(x)
+        return last(x)
+
+
+class BitsTest(unittest.TestCase):
+    def test_any_number_of_processes_gets_those_of_ddp(self):
+        def check():
+            for make in wide_net, lambda: wide_net(width=600), lambda: wide_net(torch.bfloat16):
+                expected = train(*started("DDP", make())[:2], range(4))
+                for api in APIS:
+                    assert_same(train(*started(api, make())[:2], range(4)), expected, 0)
+
+        for count in 1, 3, 4:
+            run(count, check)
+
+    @on(3)
+    def test_also_with_its_buckets_accumulation_clipping_and_buffers(self):
+        for syncs_each, options in [(False, SMALL_BUCKETS), (True, SMALL_BUCKETS), (True, {})]:
+            expected = accumulate(started("DDP", **options), syncs_each)
+            with told(None):
+                found = accumulate(started("DataParallel", **options), syncs_each)
+            assert_same(found, expected, 0)
+            if dist.get_rank() == 0:
+                assert_same(found.module[1].running_var, expected.module[1].running_var, 0)
+
+    @on(3)
+    def test_grad_scaler_skips_an_overflow_in_all(self):
+        expected = accumulate(started("DDP"), scaler=torch.amp.GradScaler("cpu"))
+        for api in APIS:
+            scaler = torch.amp.GradScaler("cpu")
+            with told(None):
+                assert_same(accumulate(started(api), scaler=scaler), expected, 0)
+            self.assertEqual(scaler.get_scale(), 2**15)
+
+    @on(3)
+    def test_unused_parameters_need_no_option(self):
+        options = {"find_unused_parameters": True, **SMALL_BUCKETS}
+        expected = train(*started("DDP", Branches(), **options)[:2])
+        assert_same(train(*started("DataParallel", Branches(), **options)[:2]), expected, 0)
+        loop = started("DataParallel", Branches(), **SMALL_BUCKETS)
+        assert_same(train(*loop[:2]).module.rare, expected.module.rare, 1e-5)
+        self.assertIsNone(loop.model.module.never.weight.grad)
+        self.assertEqual(count_models(loop.model), 1)
+
+    @on(2)
+    def test_a_parameter_may_get_two_gradients_in_a_pass(self):
+        plain = SharedInCheckpoints()
+        plain.recomputes = False
+        expected = train(*started("DDP", plain)[:2])
+        found = train(*started("DataParallel", SharedInCheckpoints(), **SMALL_BUCKETS)[:2])
+        assert_same(found, expected, 1e-6)
+
+    @on(2)
+    def test_a_compiled_model_and_two_optimizers(self):
+        def trained(api):
+            net = wide_net()
+            parts = [torch.optim.SGD(net[:2].parameters(), 0.1), apis.adamw(net[2:])]
+            model = torch.compile(started(api, net).model, backend="aot_eager")
+            for step in range(4):
+                loss(model, step).backward()
+                for optimizer in parts:
+                    optimizer.step()
+                    optimizer.zero_grad()
+            return net
+
+        assert_same(trained("DataParallel"), trained("DDP"), 0)
+
+    @on(2)
+    def test_one_optimizer_for_two_wrappers(self):
+        def trained(wrap):
+            net = wide_net()
+            return train(nn.Sequential(wrap(net[:2]), wrap(net[2:])), apis.adamw(net))
+
+        found = trained(lambda part: starling.DataParallel(part, method="auto"))
+        assert_same(found, trained(nn.parallel.DistributedDataParallel), 0)
+
+    @on(2)
+    def test_a_gradient_that_the_script_keeps_is_not_overwritten(self):
+        loop = started("DataParallel")
+        train(*loop[:2], range(3))
+        kept = loop.model.module[0].weight.grad
+        values = kept.clone()
+        train(*loop[:2], range(3, 5))
+        assert_same(kept, values, 0)
+
+
+class CheckpointTest(unittest.TestCase):
+    @on(3)
+    def test_a_resume_keeps_the_bits_of_the_whole_run(self):
+        expected = train(*started("DDP", wide_net(width=600))[:2])
+        for api in APIS:
+            loop = started(api, wide_net(width=600))
+            train(*loop[:2], range(4))
+            with told(None):
+                resumed = load(started(api, wide_net(width=600)), saved(loop))
+                train(*resumed[:2], resumed.api.steps(9))
+            assert_same(resumed.model, expected, 0)
+
+    @on(2)
+    def test_it_opens_under_ddp_and_the_other_way_round(self):
+        expected = train(*started("DDP")[:2])
+        for first, second in ("DataParallel", "DDP"), ("Optimizer", "DDP"), ("DDP", "DataParallel"):
+            loop = started(first)
+            train(*loop[:2], range(4))
+            assert_same(train(*load(started(second), saved(loop))[:2], range(4, 9)), expected, 0)
+
+    @on(2)
+    def test_it_holds_no_second_copy_of_the_weights(self):
+        loops = [started(api, wide_net(width=600)) for api in ("DataParallel", "DDP")]
+        for loop in loops:
+            train(*loop[:2], range(2))
+        found, of_ddp = (len(saved(loop)) for loop in loops)
+        self.assertLess(found, 1.01 * of_ddp)
+
+    def test_it_opens_with_another_number_of_processes(self):
+        def state_of(loop):
+            return dict(zip(["model", "optimizer"], get_state_dict(*loop[:2]), strict=True))
+
+        def save():
+            loop = started("DataParallel")
+            train(*loop[:2], range(4))
+            dcp.save(state_of(loop), checkpoint_id=folder)
+            if dist.get_rank() == 0:
+                (folder / "plain").write_bytes(saved(loop))
+
+        def resume():
+            expected = train(
+                *load(started("DDP"), (folder / "plain").read_bytes())[:2], range(4, 9)
+            )
+            loops = [load(started("DataParallel"), (folder / "plain").read_bytes())]
+            loops.append(started("DataParallel"))
+            state = state_of(loops[1])
+            dcp.load(state, checkpoint_id=folder)
+            set_state_dict(
+                *loops[1][:2], model_state_dict=state["model"], optim_state_dict=state["optimizer"]
+            )
+            for loop in loops:
+                with told(None):
+                    assert_same(train(*loop[:2], loop.api.steps(9)), expected, 0)
+
+        with tempfile.TemporaryDirectory() as name:
+            folder = pathlib.Path(name)
+            run(3, save)
+            run(2, resume)
+
+
+class OneMachineTest(unittest.TestCase):
+    @on(2)
+    def test_it_stays_exact_and_advises_local_steps_only_if_it_waits_long(self):
+        for waiting_steps, advises in (0.01, False), (5, True):
+            pretend_waits(waiting_steps)
+            loop = started("DataParallel")
+            with printed() as text:
+                train(*loop[:2], range(30))
+            (message,) = text.getvalue().splitlines()
+            self.assertIn('auto has chosen method="methods/allreduce", set={} for 2', message)
+            self.assertEqual('group="process"' in message, advises)
+            self.assertEqual(recipes_of(loop), ["methods/allreduce"])
+
+    @on(2)
+    def test_group_process_and_the_recipes_fields_give_the_recipe(self):
+        choices = [{"group": "process"}, {"set": {"mixing": {"every_steps": 3}}}]
+        choices.append({"set": {"recipe": "methods/slow_link"}})
+        for api, options in itertools.product(APIS, choices):
+            loop = started(api, **options)
+            train(*loop[:2], range(3))
+            self.assertEqual(recipes_of(loop), ["methods/slow_link"])
+            self.assertEqual(count_models(loop.model), 2)
+
+    @on(2)
+    def test_a_batch_that_is_not_finite_costs_one_step_and_many_end_the_run(self):
+        def poisoned(loop, is_bad, steps):
+            for step in range(steps):
+                factor = math.nan if is_bad(step) and dist.get_rank() == 1 else 1
+                (factor * loss(loop.model, step)).backward()
+                nn.utils.clip_grad_norm_(loop.model.parameters(), 1)
+                loop.optimizer.step()
+                loop.optimizer.zero_grad()
+
+        loop = started("DataParallel")
+        with told("mean gradient of a step was not finite"):
+            poisoned(loop, lambda step: step % 2, 70)
+        self.assertTrue(all(one.isfinite().all() for one in loop.model.parameters()))
+        self.assertEqual(loop.api.metrics()["rejections/1"], 35)
+        with self.assertRaisesRegex(starling.RunError, "has diverged"):
+            poisoned(loop, lambda step: True, 40)
+
+    @on(2)
+    def test_a_profile_is_written(self):
+        loop = started("DataParallel")
+        loop.api.profile("profile", steps=2, methods=["methods/allreduce"])
+        train(*loop[:2], range(6))
+        dist.barrier()
+        self.assertIn("fixed_ms", pathlib.Path("profile/cluster.textproto").read_text())
+
+
+if __name__ == "__main__":
+    unittest.main()
