@@ -1,5 +1,6 @@
 #include "cluster/interval_choice.h"
 
+#include <cmath>
 #include <vector>
 
 #include "cluster/step_speedup.h"
@@ -86,6 +87,77 @@ TEST(StepSpeedup, FallsWithLongerIntervalsLaterMeansAndShorterRuns) {
   EXPECT_LT(StepSpeedup(2, 32, 32, 0, 1), StepSpeedup(2, 32, 2, 0, 1));
   EXPECT_LT(StepSpeedup(2, 32, 2, 160, 1), 1);
   EXPECT_EQ(StepSpeedup(2, 128, 8, 4096, 1), StepSpeedup(2, 32, 2, 1024, 1));
+}
+
+TEST(StepSpeedup, HasTheValuesOfEarlierSitesForRevision1) {
+  EXPECT_DOUBLE_EQ(StepSpeedup(2, 1, 1, 10'000, 1), 1.8921152934511918);
+  EXPECT_DOUBLE_EQ(StepSpeedup(3, 17, 5, 3250, 1), 2.2475112313433385);
+  EXPECT_DOUBLE_EQ(StepSpeedup(16, 2, 1, 0, 1), 9.986644391212895);
+  EXPECT_DOUBLE_EQ(StepSpeedup(16, 100, 50, 2000, 1), 0.7268178601774774);
+  EXPECT_DOUBLE_EQ(StepSpeedup(64, 8, 1, 0, 1), 20.821469687070934);
+}
+
+TEST(StepSpeedup, IsTheSameInBothRevisionsForUpToThreeWorkers) {
+  for (const double workers : {1.0, 1.4, 2.0, 3.0}) {
+    for (const int64_t run_steps : {0, 20, 100'000}) {
+      for (int64_t interval = 1; interval <= kLongestInterval; ++interval) {
+        ASSERT_EQ(StepSpeedup(workers, interval, 1, run_steps, 2),
+                  StepSpeedup(workers, interval, 1, run_steps, 1));
+      }
+    }
+  }
+}
+
+// The speed-ups of the table in README.md.
+struct MeasuredCell {
+  double workers;
+  int64_t interval;
+  double text;
+  double all_reduce_on_text;
+  double images;
+  double all_reduce_on_images;
+};
+
+constexpr MeasuredCell kMeasuredCells[] = {
+    {4, 2, 3.61, 3.36, 2.92, 3.06},    {4, 8, 2.74, 3.36, 2.44, 3.06},
+    {4, 32, 1.82, 3.36, 2.08, 3.06},   {8, 2, 6.61, 7.98, 4.44, 5.77},
+    {8, 8, 4.75, 7.98, 3.46, 5.77},    {8, 32, 2.95, 7.98, 2.40, 5.77},
+    {16, 8, 6.86, 15.10, 3.74, 10.24}, {16, 32, 3.75, 15.10, 2.27, 10.24}};
+
+double ShareOfAllReduce(double workers, int64_t interval) {
+  return StepSpeedup(workers, interval, 1, 1024, 2) / StepSpeedupOfAllReduce(workers);
+}
+
+// This share decides whether a job leaves exact training, so it should rather be too low.
+TEST(StepSpeedup, HasTheMeasuredShareOfAllReduce) {
+  for (const MeasuredCell& cell : kMeasuredCells) {
+    SCOPED_TRACE(testing::Message() << cell.workers << " workers, interval " << cell.interval);
+    const double on_text = cell.text / cell.all_reduce_on_text;
+    const double on_images = cell.images / cell.all_reduce_on_images;
+    const double measured = std::sqrt(on_text * on_images);
+    EXPECT_LT(ShareOfAllReduce(cell.workers, cell.interval), 1.06 * measured);
+    EXPECT_GT(ShareOfAllReduce(cell.workers, cell.interval), 0.8 * measured);
+  }
+  const double only_on_text = 9.58 / 15.10;
+  EXPECT_LT(ShareOfAllReduce(16, 2), only_on_text);
+  EXPECT_GT(ShareOfAllReduce(16, 2), 0.8 * only_on_text);
+}
+
+TEST(StepSpeedup, IsNearTheMeasuredValuesOnText) {
+  for (const MeasuredCell& cell : kMeasuredCells) {
+    SCOPED_TRACE(testing::Message() << cell.workers << " workers, interval " << cell.interval);
+    EXPECT_NEAR(StepSpeedup(cell.workers, cell.interval, 1, 1024, 2) / cell.text, 1, 0.16);
+    EXPECT_NEAR(StepSpeedupOfAllReduce(cell.workers) / cell.all_reduce_on_text, 1, 0.15);
+  }
+}
+
+TEST(StepSpeedup, LevelsOffWithManyWorkersAndStillFollowsLatenessAndTheRunsLength) {
+  EXPECT_LT(StepSpeedup(256, 2, 1, 0, 2), 2 * StepSpeedup(16, 2, 1, 0, 2));
+  EXPECT_LT(StepSpeedup(16, 8, 8, 0, 2), StepSpeedup(16, 8, 1, 0, 2));
+  EXPECT_EQ(StepSpeedup(16, 32, 2, 4096, 2), StepSpeedup(16, 8, 1, 1024, 2));
+  for (int64_t interval = 1; interval < kLongestInterval; ++interval) {
+    EXPECT_LT(StepSpeedup(16, interval + 1, 1, 0, 2), StepSpeedup(16, interval, 1, 0, 2));
+  }
 }
 
 TEST(IntervalChoice, KeepsTheTurnsOfAnIntervalThatIsTooShortForTheLink) {

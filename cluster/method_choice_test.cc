@@ -80,6 +80,17 @@ TEST(MethodChoice, ANodeHasThePaceOfItsSlowestProcess) {
   EXPECT_LT(unequal.speedup, 0.6 * equal.speedup);
 }
 
+TEST(MethodChoice, MoreNodesBearALongerWaitBeforeTheyTakeTheRecipe) {
+  const auto method_at_wait = [](int nodes, double wait_in_steps) {
+    JobMeasurement job = NodesAt(nodes, 1, 1);
+    job.ms_per_mb = job.MsPerMbFromWait(wait_in_steps * 178, 1);
+    return Winner(job, CandidatesFor(job, /*item_bytes=*/2)).method;
+  };
+  EXPECT_EQ(method_at_wait(4, 0.6), kRecipeMethod);
+  EXPECT_EQ(method_at_wait(16, 0.6), kExactMethod);
+  EXPECT_EQ(method_at_wait(16, 2), kRecipeMethod);
+}
+
 TEST(MethodChoice, SaysWhenItExtrapolates) {
   for (const int nodes : {16, 17}) {
     const JobMeasurement job = NodesAt(nodes, 1, 0.1);

@@ -14,8 +14,8 @@ struct SpeedupRow {
 };
 
 // The means over 2 to 8 workers on IID text, from tests/peers/payoff/regimes.py. The first row is
-// that of all-reduce. The third is that of its largest model, since the tiny ones lose less to the
-// interval than real_run.py does.
+// the limit for long runs. The third is that of its largest model, since the tiny ones lose less to
+// the interval than real_run.py does. Sites of release 0.6.0 have these rows, so they must stay.
 constexpr SpeedupRow kSpeedupTable[] = {
     {0.5, 0.92}, {2, 0.83}, {8, 0.73}, {32, 0.53}, {128, -0.29}};
 constexpr double kTableSteps = 1024;
@@ -23,10 +23,19 @@ constexpr double kTableSteps = 1024;
 // What counts is how many intervals a run has, as far as that was measured.
 constexpr double kLongestMeasuredRun = 4096;
 
-// The table's means are a sixteenth of an interval late, or one step. Each further step costs as
-// much as two steps more in the interval.
-constexpr int64_t kTableTurns = 16;
+// The measured runs had so many turns, whatever a job's own number of fragments is. Their means
+// were thus a sixteenth of an interval late, or one step.
+constexpr int64_t kTurnsOfMeasuredRuns = 16;
+
+// Each further step of lateness costs as much as two steps more in the interval.
 constexpr double kCostOfLateness = 2;
+
+// These are fitted to the runs of revision 2 with up to 16 workers (README.md). Each worker beyond
+// the third adds an overhead, which has a fixed part and one that grows with the interval.
+constexpr double kMostWorkersWithoutOverhead = 3;
+constexpr double kFixedOverhead = 0.06;
+constexpr double kOverheadPerShareOfRun = 7.5;
+constexpr double kAllReduceExponent = 0.97;
 
 // Is linear in the logarithm of the interval, also beyond the last row.
 double ExponentAt(double interval) {
@@ -38,19 +47,34 @@ double ExponentAt(double interval) {
   return lower->exponent + share * (upper->exponent - lower->exponent);
 }
 
-}  // namespace
-
-double StepSpeedup(double workers, int64_t interval, int64_t delay, int64_t run_steps, int /*revision*/) {
-  const int64_t usual_delay = (interval + kTableTurns - 1) / kTableTurns;
+// Returns the interval that loses as much in a measured run.
+double EffectiveInterval(int64_t interval, int64_t delay, int64_t run_steps) {
+  const int64_t usual_delay = (interval + kTurnsOfMeasuredRuns - 1) / kTurnsOfMeasuredRuns;
   const auto lateness = static_cast<double>(std::max<int64_t>(delay - usual_delay, 0));
   const double steps = run_steps > 0 ? static_cast<double>(run_steps) : kTableSteps;
   const double effective_interval = (static_cast<double>(interval) + kCostOfLateness * lateness) *
                                     kTableSteps / std::min(steps, kLongestMeasuredRun);
-  return std::pow(workers, ExponentAt(std::max(effective_interval, kSpeedupTable[0].interval)));
+  return std::max(effective_interval, kSpeedupTable[0].interval);
 }
 
-double StepSpeedupOfAllReduce(double workers) {
-  return std::pow(workers, kSpeedupTable[0].exponent);
+// A power of the workers grows without bound, but the measured speed-ups level off.
+double CapForManyWorkers(double workers, double effective_interval) {
+  const double further_workers = std::max(workers - kMostWorkersWithoutOverhead, 0.0);
+  const double share_of_run = effective_interval / kTableSteps;
+  const double overhead = kFixedOverhead + kOverheadPerShareOfRun * share_of_run;
+  return workers / (1 + further_workers * overhead);
 }
+
+}  // namespace
+
+double StepSpeedup(double workers, int64_t interval, int64_t delay, int64_t run_steps,
+                   int revision) {
+  const double effective_interval = EffectiveInterval(interval, delay, run_steps);
+  const double speedup = std::pow(workers, ExponentAt(effective_interval));
+  if (revision < 2) return speedup;
+  return std::min(speedup, CapForManyWorkers(workers, effective_interval));
+}
+
+double StepSpeedupOfAllReduce(double workers) { return std::pow(workers, kAllReduceExponent); }
 
 }  // namespace starling

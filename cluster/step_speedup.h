@@ -1,5 +1,5 @@
 // How many steps one worker needs for the loss that several reach in one step each. The figures are
-// measured on small models (docs/benchmarks.md), so they are an estimate for any other.
+// measured on small models (README.md), so they are an estimate for any other.
 #ifndef CLUSTER_STEP_SPEEDUP_H_
 #define CLUSTER_STEP_SPEEDUP_H_
 
@@ -11,8 +11,10 @@ namespace starling {
 inline constexpr int kMostMeasuredWorkers = 16;
 
 // `workers` counts each by its share of the steps. A mean is applied `delay` steps after it is
-// sent. `run_steps` is 0 if the length of the run is unknown.
-double StepSpeedup(double workers, int64_t interval, int64_t delay, int64_t run_steps, int revision);
+// sent. `run_steps` is 0 if the length of the run is unknown. `revision` is that of the recipe. The
+// values for revision 1 never change, because sites of release 0.6.0 must reach the same choice.
+double StepSpeedup(double workers, int64_t interval, int64_t delay, int64_t run_steps,
+                   int revision);
 
 double StepSpeedupOfAllReduce(double workers);
 

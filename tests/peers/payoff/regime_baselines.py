@@ -14,9 +14,9 @@ from typing import Any
 from tests.peers.payoff.training import Task, evaluate, search_rates, train
 
 _TUNING_SEED = 61
-# One worker trains from a quarter of a task's steps up to eight times as many.
+# One worker trains from a quarter of a task's steps up to 32 times as many.
 _FEWEST_DOUBLINGS = -2
-_MOST_DOUBLINGS = 3
+_MOST_DOUBLINGS = 5
 
 
 class Baselines:
