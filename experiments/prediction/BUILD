@@ -188,6 +188,49 @@ starling_test(
     ],
 )
 
+# Like auto's chooser, these stay out of unity batches and of the shared test program.
+starling_library(
+    name = "auto_advice",
+    batched = False,
+    deps = [
+        "//cluster",
+        "//cluster:cluster_cc_proto",
+        "//cluster:compute_times",
+        "//cluster:exchange_costs",
+        "//cluster:method_choice",
+        "//cluster:step_speedup",
+        "//comm:compressor",
+        "//core:buffer",
+        "//core:layout",
+        "//core:plugin_table",
+        "//core:registry",
+        "//core:status",
+        "//core/config:resolve",
+        "//core/config:text_builder",
+        "//core/config:text_tree",
+        "//core/files:json",
+        "//experiments/output:columns",
+        "//experiments/recipes",
+        "//optim:algorithm",
+    ],
+)
+
+starling_test(
+    name = "auto_advice_test",
+    more_plugins = True,
+    tags = ["own_program"],
+    deps = [
+        ":auto_advice",
+        "//cluster",
+        "//cluster:method_choice",
+        "//comm/compressors/sign",
+        "//core:status",
+        "//core/config:text",
+        "//core/files:json",
+        "//optim/algorithms/diloco",
+    ],
+)
+
 starling_library(
     name = "crossover_map",
     srcs = ["crossover_map.cc", "crossover_map_output.cc"],

@@ -21,26 +21,6 @@
 namespace starling {
 namespace {
 
-absl::StatusOr<Layout> LayoutOfLoop(const LoopProfile& loop) {
-  constexpr double kMostElements = 1e14;
-  constexpr size_t kMostTensors = 1'000'000;
-  std::vector<TensorInfo> tensors;
-  double elements = 0;
-  for (const LoopProfile::Tensors& alike : loop.tensor()) {
-    TensorInfo tensor;
-    tensor.shape.assign(alike.shape().begin(), alike.shape().end());
-    double count = alike.count();
-    for (const int64_t size : tensor.shape) count *= static_cast<double>(size);
-    elements += count;
-    if (elements > kMostElements || tensors.size() > kMostTensors) {
-      return absl::InvalidArgumentError("the profile's loop.tensor is larger than any model");
-    }
-    tensors.insert(tensors.end(), alike.count(), tensor);
-  }
-  if (tensors.empty()) return absl::InvalidArgumentError("the profile's loop.tensor is missing");
-  return MakeLayout(std::move(tensors), INT64_MAX, loop.float64() ? 8 : 4);
-}
-
 // Gives `input` the algorithm, topology and mixing of `method`.
 absl::Status TakeLoopMethod(const LoopProfile::Method& method, PredictionInput* input) {
   if (method.has_recipe() == method.has_config()) {
@@ -144,6 +124,26 @@ absl::StatusOr<StepPrediction> PredictOwnLoop(const PredictionInput& input,
 }
 
 }  // namespace
+
+absl::StatusOr<Layout> LayoutOfLoop(const LoopProfile& loop) {
+  constexpr double kMostElements = 1e14;
+  constexpr size_t kMostTensors = 1'000'000;
+  std::vector<TensorInfo> tensors;
+  double elements = 0;
+  for (const LoopProfile::Tensors& alike : loop.tensor()) {
+    TensorInfo tensor;
+    tensor.shape.assign(alike.shape().begin(), alike.shape().end());
+    double count = alike.count();
+    for (const int64_t size : tensor.shape) count *= static_cast<double>(size);
+    elements += count;
+    if (elements > kMostElements || tensors.size() > kMostTensors) {
+      return absl::InvalidArgumentError("the profile's loop.tensor is larger than any model");
+    }
+    tensors.insert(tensors.end(), alike.count(), tensor);
+  }
+  if (tensors.empty()) return absl::InvalidArgumentError("the profile's loop.tensor is missing");
+  return MakeLayout(std::move(tensors), INT64_MAX, loop.float64() ? 8 : 4);
+}
 
 absl::StatusOr<MethodAdvice> AdviseMethods(const PredictionInput& input) {
   PredictionInput own = input;

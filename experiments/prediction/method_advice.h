@@ -33,6 +33,9 @@ struct MethodAdvice {
   std::vector<std::string> notes;     // what was left out or is not counted, and why
 };
 
+// Returns the script's tensors. INVALID_ARGUMENT if the profile has none, or absurdly many.
+absl::StatusOr<Layout> LayoutOfLoop(const LoopProfile& loop);
+
 // Ranks input.model.loop().method(). INVALID_ARGUMENT names a method that is no valid config, or
 // says that none of them fits these workers.
 absl::StatusOr<MethodAdvice> AdviseMethods(const PredictionInput& input);

@@ -16,6 +16,11 @@ from apis import started, told
 from workers import assert_same, loss, net, on, train
 
 
+def advise(*flags):
+    line = [sys.executable, "-m", "starling", "advise", "--cluster=out/cluster.textproto", *flags]
+    return subprocess.check_output(line, text=True)
+
+
 class AdviceTest(unittest.TestCase):
     @on(2)
     def test_a_profile_changes_nothing_and_advise_reads_it(self):
@@ -31,6 +36,24 @@ class AdviceTest(unittest.TestCase):
                 subprocess.check_output([*line, "--cluster=gossip/cluster.textproto"])
             )
             self.assertEqual({row["method"] for row in rows if row["method_ms"]}, set(methods))
+
+    @on(2)
+    def test_advise_tells_what_auto_would_choose(self):
+        loop = started("DataParallel", "allreduce")
+        loop.api.profile("out", steps=2, methods=["methods/allreduce"])
+        train(*loop[:2], range(7))
+        if dist.get_rank() != 0:
+            return
+        self.assertIn("It stays with exact all-reduce on one machine.", advise())
+        far_apart = ["--workers_per_node=1", "--link_gbps=1e-6", "--compute_ms=1000"]
+        choice = json.loads(advise(*far_apart, "--auto", "--json"))
+        self.assertEqual(choice["method"], "local steps")
+        self.assertEqual(choice["speedup"], max(one["speedup"] for one in choice["candidates"]))
+        self.assertFalse(choice["extrapolated"])
+        text = advise(*far_apart)
+        self.assertIn("Fastest  methods/allreduce", text)
+        self.assertIn(f"local steps, interval {choice['interval']} ", text)
+        self.assertIn("extrapolated", advise(*far_apart, "--workers=32"))
 
     @on(2)
     def test_a_second_optimizer_ends_the_recording(self):

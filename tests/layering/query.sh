@@ -63,11 +63,12 @@ none 'a test that uses LibTorch needs the tag torch, by which sanitizers leave i
   "somepath(tests(//...) - $shared + filter('_test_alone$', //...)
     - attr(tags, '\b(torch|mpi|manual)\b', //...), //third_party/torch)"
 # A batch or a shared test program would hand each edit of auto's chooser to all that links it.
+# The program has it for `starling advise`.
 chooser='(//cluster:interval_choice + //cluster:step_speedup)'
 none "no unity batch may hold auto's chooser, or a user of it" \
   "attr(tags, starling_batched, kind(cc_library, rdeps(//..., $chooser, 1)))"
 none "no shared test program may link auto's chooser" \
-  "somepath(attr(program, '.+', kind(test_source, //...)) + //tests/programs:starling, $chooser)"
+  "somepath(attr(program, '.+', kind(test_source, //...)), $chooser)"
 
 # The templates of plug-ins are built by tests/new_plugins.sh.
 built=$(./bazelw query --noshow_progress --ui_event_filters=-info \

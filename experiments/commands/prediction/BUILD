@@ -6,11 +6,14 @@ starling_library(
     name = "advise_command",
     hdrs = [],
     alwayslink = True,
+    batched = False,  # It links auto's chooser.
     deps = [
         ":predict_input",
         "//core:status",
         "//experiments/commands",
+        "//experiments/output:columns",
         "//experiments/prediction:advise",
+        "//experiments/prediction:auto_advice",
         "//experiments/prediction:checked_range",
         "//experiments/prediction:method_advice",
         "//experiments/prediction/placements:placement_advice",

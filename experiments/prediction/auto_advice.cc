@@ -1,0 +1,215 @@
+#include "experiments/prediction/auto_advice.h"
+
+#include <algorithm>
+
+#include "absl/status/status.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "cluster/cluster.h"
+#include "cluster/compute_times.h"
+#include "cluster/exchange_costs.h"
+#include "cluster/method_choice.h"
+#include "cluster/step_speedup.h"
+#include "comm/compressor.h"
+#include "core/config/resolve.h"
+#include "core/config/text_builder.h"
+#include "core/config/text_tree.h"
+#include "core/files/json.h"
+#include "core/plugin_table.h"
+#include "core/registry.h"
+#include "core/status.h"
+#include "experiments/output/columns.h"
+#include "experiments/recipes/recipes.h"
+#include "optim/algorithm.h"
+
+namespace starling {
+namespace {
+
+constexpr char kRecipeOfAuto[] = "methods/slow_link";
+constexpr int kTextColumn = 11;
+
+// Every complete profile has `loop`, with its defaults.
+bool IsFromScript(const ModelProfile& model) { return model.loop().tensor_size() > 0; }
+
+// Returns the recipe's algorithm and mixing. Its model and its data need not be in this program.
+absl::StatusOr<Experiment> MethodOfAuto() {
+  const std::vector<Recipe>& recipes = Recipes();
+  const auto recipe = std::find_if(recipes.begin(), recipes.end(),
+                                   [](const Recipe& one) { return one.name == kRecipeOfAuto; });
+  TextValue root;
+  TextProblem problem;
+  if (recipe == recipes.end() || !ParseTextTree(recipe->text, &root, &problem)) {
+    return absl::InternalError(absl::StrCat("the recipe ", kRecipeOfAuto, " cannot be read"));
+  }
+  const auto is_unused = [](const TextField& field) {
+    return field.name != "algorithm" && field.name != "mixing";
+  };
+  const auto unused = std::remove_if(root.fields.begin(), root.fields.end(), is_unused);
+  root.fields.erase(unused, root.fields.end());
+  Experiment method;
+  TextBuilder builder;
+  builder.FillMessage(root, "", &method);
+  if (builder.problems().empty()) return method;
+  return absl::FailedPreconditionError(builder.problems().front().message);
+}
+
+// Reads by name, because only a plug-in may depend on its config's type. An absent field means 1.
+absl::StatusOr<int> CountInConfig(const google::protobuf::Message& config, const char* name) {
+  const auto* const field = config.GetDescriptor()->FindFieldByName(name);
+  if (field == nullptr) return absl::NotFoundError(absl::StrCat("its algorithm has no ", name));
+  return std::max(config.GetReflection()->GetInt32(config, field), 1);
+}
+
+absl::StatusOr<LocalSteps> LocalStepsOfRecipe(const Experiment& recipe) {
+  ASSIGN_OR_RETURN(const PluginInfo* info,
+                   PluginTable::Global().Get(Algorithm::kKind, recipe.algorithm().name()));
+  ASSIGN_OR_RETURN(const auto config, ResolvedConfig(*info, recipe.algorithm()));
+  LocalSteps steps;
+  ASSIGN_OR_RETURN(steps.fragments, CountInConfig(*config, "fragments"));
+  ASSIGN_OR_RETURN(steps.revision, CountInConfig(*config, "revision"));
+  return steps;
+}
+
+// The buckets give the size, since --model_bytes changes them and not the tensors.
+absl::StatusOr<ModelSize> SizeOfPlannedModel(const PlannedJob& planned, const Experiment& recipe) {
+  ASSIGN_OR_RETURN(const auto compressor,
+                   Registry<Compressor>::Global().Create(recipe.mixing().compressor(), {}));
+  double message_bytes = 0;
+  for (const TensorInfo& tensor : planned.layout.tensors) {
+    message_bytes += static_cast<double>(compressor->Bytes(tensor, planned.dtype));
+  }
+  const double bytes_per_parameter = message_bytes / static_cast<double>(planned.layout.size);
+  ModelSize size;
+  size.item_bytes = static_cast<double>(SizeOf(planned.dtype));
+  size.parameters = 1e6 * ModelMb(planned.model) / size.item_bytes;
+  size.message_mb = size.parameters * bytes_per_parameter / 1e6;
+  size.on_gpu = !IsFromScript(planned.model) || planned.model.loop().on_gpu();
+  return size;
+}
+
+// Takes the link's figures from the cost of an all-reduce, which is where auto measures them.
+void SetLinkOfJob(const PlannedJob& planned, JobMeasurement* job) {
+  if (planned.workers == 1) return;
+  const ExchangeCosts costs(planned.cluster, planned.workers);
+  const ExchangeCost sum = costs.OfEveryone().cost.front();
+  const double ring_passes = 2.0 * (planned.workers - 1) / planned.workers;
+  job->latency_ms = sum.Ms(0);
+  job->ms_per_mb = sum.ms_per_mb / ring_passes;
+}
+
+JobMeasurement MeasurementOfPlannedJob(const PlannedJob& planned) {
+  const ModelProfile& model = planned.model;
+  const double passes_ms = ComputeMs(model, planned.workers);
+  const ComputeTimes times(planned.cluster, planned.workers, /*seed=*/0);
+  JobMeasurement job;
+  for (int worker = 0; worker < planned.workers; ++worker) {
+    job.step_ms.push_back(times.persistent(worker) * passes_ms + model.update_ms());
+    job.may_idle.push_back(false);
+    job.node.push_back(worker / planned.cluster.workers_per_node());
+  }
+  SetLinkOfJob(planned, &job);
+  job.model_mb = ModelMb(model);
+  job.run_steps = planned.run_steps;
+  const double backward_ms = (1 - model.forward_share()) * passes_ms;
+  const double after_first_bucket_ms = (1 - model.bucket(0).backward_share()) * backward_ms;
+  job.overlap_share = after_first_bucket_ms / (passes_ms + model.update_ms());
+  job.last_bucket_share = model.bucket().rbegin()->mb() / job.model_mb;
+  return job;
+}
+
+AutoCandidate AsAutoCandidate(const MethodPrediction& prediction) {
+  AutoCandidate candidate;
+  candidate.method = prediction.method;
+  if (prediction.timetable) candidate.interval = prediction.timetable->interval;
+  candidate.step_ms = prediction.step_ms;
+  candidate.speedup = prediction.speedup;
+  candidate.is_extrapolated = prediction.is_extrapolated;
+  return candidate;
+}
+
+std::string AutoVerdict(const AutoAdvice& advice) {
+  const AutoCandidate& chosen = advice.candidates[advice.chosen];
+  if (advice.candidates.size() == 1) return "It stays with exact all-reduce on one machine.";
+  if (advice.chosen == 0) {
+    return absl::StrFormat(
+        "It stays with exact all-reduce, because no other candidate should reach a loss %.0f %% "
+        "sooner.",
+        100 * (1 - kMostTimeOfSuccessor));
+  }
+  if (!chosen.interval) return absl::StrCat("It changes to ", chosen.method, ".");
+  return absl::StrFormat(
+      "It changes to %s between the machines, by %s with an interval of %d.", chosen.method,
+      kRecipeOfAuto, *chosen.interval);
+}
+
+std::string AutoAssumptions(const PlannedJob& planned, const AutoAdvice& advice) {
+  std::string text =
+      "auto goes by the expected time to a loss, and has only these candidates. A speed-up is over "
+      "one worker alone, and is estimated from runs of small models.";
+  const auto is_extrapolated = [](const AutoCandidate& one) { return one.is_extrapolated; };
+  if (std::any_of(advice.candidates.begin(), advice.candidates.end(), is_extrapolated)) {
+    absl::StrAppend(&text, " Those had up to ", kMostMeasuredWorkers,
+                    " workers, so the figures for more are extrapolated.");
+  }
+  if (planned.run_steps > 0) {
+    absl::StrAppend(&text, " The run is taken to have ", planned.run_steps,
+                    " steps (--target_steps).");
+  }
+  if (!IsFromScript(planned.model)) {
+    absl::StrAppend(&text, " The script is taken to train on GPUs.",
+                    " The ranking of topologies is for `starling train`, which has no auto.");
+  }
+  return text;
+}
+
+Json AutoCandidateJson(const AutoCandidate& candidate) {
+  return {{"method", candidate.method},
+          {"interval", candidate.interval ? Json(*candidate.interval) : Json()},
+          {"step_ms", candidate.step_ms},
+          {"speedup", candidate.speedup},
+          {"extrapolated", candidate.is_extrapolated}};
+}
+
+}  // namespace
+
+absl::StatusOr<AutoAdvice> AdviseOnAuto(const PlannedJob& planned) {
+  const double step_ms = ComputeMs(planned.model, planned.workers) + planned.model.update_ms();
+  if (step_ms <= 0) return absl::InvalidArgumentError("a step takes no time; say --compute_ms");
+  if (ModelMb(planned.model) <= 0 || planned.layout.size == 0) {
+    return absl::InvalidArgumentError("the model has no parameters; say --model_bytes");
+  }
+  ASSIGN_OR_RETURN(const Experiment recipe, MethodOfAuto());
+  ASSIGN_OR_RETURN(const LocalSteps steps, LocalStepsOfRecipe(recipe));
+  ASSIGN_OR_RETURN(const ModelSize size, SizeOfPlannedModel(planned, recipe));
+  const JobMeasurement job = MeasurementOfPlannedJob(planned);
+  const MethodChoice choice = ChooseMethod(job, CandidatesOfAuto(job, size, steps));
+  AutoAdvice advice;
+  advice.chosen = choice.chosen;
+  for (const MethodPrediction& prediction : choice.predictions) {
+    advice.candidates.push_back(AsAutoCandidate(prediction));
+  }
+  return advice;
+}
+
+std::string AutoAdviceText(const PlannedJob& planned, const AutoAdvice& advice) {
+  std::string text = absl::StrFormat("%-32s%10s\n", "method=\"auto\" in a script", "speed-up");
+  for (const AutoCandidate& candidate : advice.candidates) {
+    std::string label = candidate.method;
+    if (candidate.interval) absl::StrAppend(&label, ", interval ", *candidate.interval);
+    absl::StrAppendFormat(&text, "%-32s%10.2f%s\n", label, candidate.speedup,
+                          candidate.is_extrapolated ? "   extrapolated" : "");
+  }
+  absl::StrAppend(&text, "\n", RowText("auto", AutoVerdict(advice), kTextColumn),
+                  RowText("", AutoAssumptions(planned, advice), kTextColumn));
+  return text;
+}
+
+std::string AutoAdviceJson(const AutoAdvice& advice) {
+  Json json = AutoCandidateJson(advice.candidates[advice.chosen]);
+  for (const AutoCandidate& candidate : advice.candidates) {
+    json["candidates"].push_back(AutoCandidateJson(candidate));
+  }
+  return JsonText(json, 1) + "\n";
+}
+
+}  // namespace starling
