@@ -17,8 +17,9 @@ from workers import assert_same, loss, net, on, train
 
 
 def advise(*flags):
-    line = [sys.executable, "-m", "starling", "advise", "--cluster=out/cluster.textproto", *flags]
-    return subprocess.check_output(line, text=True)
+    line = [sys.executable, "-m", "starling", "advise", "--cluster=out/cluster.textproto"]
+    line.append("--compute_ms=1000")  # An emulated GPU's passes take no time.
+    return subprocess.check_output([*line, *flags], text=True)
 
 
 class AdviceTest(unittest.TestCase):
@@ -45,7 +46,7 @@ class AdviceTest(unittest.TestCase):
         if dist.get_rank() != 0:
             return
         self.assertIn("It stays with exact all-reduce on one machine.", advise())
-        far_apart = ["--workers_per_node=1", "--link_gbps=1e-6", "--compute_ms=1000"]
+        far_apart = ["--workers_per_node=1", "--link_gbps=1e-6"]
         choice = json.loads(advise(*far_apart, "--auto", "--json"))
         self.assertEqual(choice["method"], "local steps")
         self.assertEqual(choice["speedup"], max(one["speedup"] for one in choice["candidates"]))
