@@ -137,9 +137,8 @@ std::string AutoVerdict(const AutoAdvice& advice) {
         100 * (1 - kMostTimeOfSuccessor));
   }
   if (!chosen.interval) return absl::StrCat("It changes to ", chosen.method, ".");
-  return absl::StrFormat(
-      "It changes to %s between the machines, by %s with an interval of %d.", chosen.method,
-      kRecipeOfAuto, *chosen.interval);
+  return absl::StrFormat("It changes to %s between the machines, by %s with an interval of %d.",
+                         chosen.method, kRecipeOfAuto, *chosen.interval);
 }
 
 std::string AutoAssumptions(const PlannedJob& planned, const AutoAdvice& advice) {

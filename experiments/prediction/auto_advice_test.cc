@@ -28,11 +28,11 @@ PlannedJob MachinesAt(int machines, int gpus, double gbps) {
   planned.cluster.set_node_gbps(1000);
   planned.cluster.set_collective(ClusterSpec::RING);
   CHECK_OK(CompleteCluster(&planned.cluster));
-  CHECK_OK(ParseText(
-      "fixed_ms: 180 update_ms: 20 "
-      "loop { on_gpu: true tensor { shape: [10000, 10000] } } "
-      "bucket { mb: 100 } bucket { mb: 100 } bucket { mb: 100 } bucket { mb: 100 }",
-      "model", &planned.model));
+  CHECK_OK(
+      ParseText("fixed_ms: 180 update_ms: 20 "
+                "loop { on_gpu: true tensor { shape: [10000, 10000] } } "
+                "bucket { mb: 100 } bucket { mb: 100 } bucket { mb: 100 } bucket { mb: 100 }",
+                "model", &planned.model));
   CHECK_OK(CompleteModelProfile(&planned.model));
   TensorInfo matrix;
   matrix.shape = {10'000, 10'000};
