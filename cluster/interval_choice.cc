@@ -74,7 +74,8 @@ double IntervalMs(const IntervalProblem& problem, const Pace& pace, const Timing
                   double slowdown) {
   const int64_t turns = CountTurns(problem.recipe.fragments, timing.interval, timing.delay);
   const auto waiting_ms = [&](int64_t fragments) {
-    const double share = static_cast<double>(fragments) / static_cast<double>(problem.recipe.fragments);
+    const double share =
+        static_cast<double>(fragments) / static_cast<double>(problem.recipe.fragments);
     const double turn_ms = slowdown * pace.link.Ms(share * problem.recipe.exchange_mb);
     return std::max(0.0, turn_ms - static_cast<double>(timing.delay) * pace.step_ms);
   };
@@ -90,12 +91,14 @@ double IntervalMs(const IntervalProblem& problem, const Pace& pace, const Timing
 double Speedup(const IntervalProblem& problem, const Pace& pace, const Timing& timing,
                double slowdown) {
   const double alone_ms = static_cast<double>(timing.interval) * problem.job.FastestStepMs();
-  return StepSpeedup(pace.workers, timing.interval, timing.delay, problem.job.run_steps, problem.recipe.revision) * alone_ms /
-         IntervalMs(problem, pace, timing, slowdown);
+  return StepSpeedup(pace.workers, timing.interval, timing.delay, problem.job.run_steps,
+                     problem.recipe.revision) *
+         alone_ms / IntervalMs(problem, pace, timing, slowdown);
 }
 
 Timing TimingByCompressionShare(const IntervalProblem& problem, const Pace& pace) {
-  const int64_t hiding = StepsFor(kLinkHeadroom * pace.link.Ms(problem.recipe.exchange_mb), problem, pace);
+  const int64_t hiding =
+      StepsFor(kLinkHeadroom * pace.link.Ms(problem.recipe.exchange_mb), problem, pace);
   const int64_t amortizing =
       StepsFor(problem.recipe.compression_ms / kMostCompressionShare, problem, pace);
   const int64_t interval = std::max({problem.shortest(), hiding, amortizing});
@@ -110,8 +113,9 @@ Timing TimingByBestSpeedup(const IntervalProblem& problem, const Pace& pace) {
   double best_speedup = -1;
   for (int64_t interval = problem.shortest(); interval <= problem.longest(); ++interval) {
     for (int64_t turns = std::min(problem.recipe.fragments, interval); turns >= 1; --turns) {
-      const Timing timing{interval,
-                          problem.recipe.delay > 0 ? std::min(problem.recipe.delay, interval) : interval / turns};
+      const Timing timing{interval, problem.recipe.delay > 0
+                                        ? std::min(problem.recipe.delay, interval)
+                                        : interval / turns};
       const double speedup = Speedup(problem, pace, timing, kLinkHeadroom);
       if (speedup <= best_speedup) continue;
       best = timing;
@@ -139,7 +143,7 @@ Pace PaceOf(const IntervalProblem& problem, const std::vector<int>& trained_step
 IntervalChoice ChooseTiming(const IntervalProblem& problem, const std::vector<int>& trained_steps) {
   const Pace pace = PaceOf(problem, trained_steps);
   const Timing timing = problem.recipe.fragments > 1 ? TimingByBestSpeedup(problem, pace)
-                                              : TimingByCompressionShare(problem, pace);
+                                                     : TimingByCompressionShare(problem, pace);
   return PredictInterval(problem.job, problem.recipe, timing.interval, timing.delay, trained_steps);
 }
 

@@ -33,7 +33,8 @@ struct JobMeasurement {
   // Returns the steps that the processes would make together if none waited for another.
   double StepsApartPerMs() const;
 
-  // Returns how long a step waits for an all-reduce that takes `time_share` of the exact one's time.
+  // Returns how long a step waits for an all-reduce that takes `time_share` of the exact one's
+  // time.
   double AllReduceWaitMs(double time_share) const;
 
   // Returns the `ms_per_mb` with which that wait is `wait_ms`.

@@ -98,14 +98,14 @@ MethodCandidate LocalStepsCandidate(std::string method, LocalSteps recipe) {
 }
 
 std::vector<MethodCandidate> CandidatesOfAuto(const JobMeasurement& job, const ModelSize& model,
-                                        LocalSteps recipe) {
+                                              LocalSteps recipe) {
   constexpr double kBfloat16Bytes = 2;
   std::vector<MethodCandidate> candidates = {AllReduceCandidate(kExactMethod, 1, 0)};
   if (CountNodes(job) < 2) return candidates;
   if (model.item_bytes > kBfloat16Bytes) {
     const double converted = 2 * (model.item_bytes + kBfloat16Bytes) * model.parameters;
-    candidates.push_back(AllReduceCandidate(kBfloat16Method, job.bfloat16_time_share,
-                                            MsToMove(converted, model)));
+    candidates.push_back(
+        AllReduceCandidate(kBfloat16Method, job.bfloat16_time_share, MsToMove(converted, model)));
   }
   recipe.exchange_mb = (CountNodes(job) - 1) * model.message_mb;
   recipe.compression_ms = EstimatedCompressionMs(job, model, recipe.fragments);
@@ -113,7 +113,8 @@ std::vector<MethodCandidate> CandidatesOfAuto(const JobMeasurement& job, const M
   return candidates;
 }
 
-MethodChoice ChooseMethod(const JobMeasurement& job, const std::vector<MethodCandidate>& candidates) {
+MethodChoice ChooseMethod(const JobMeasurement& job,
+                          const std::vector<MethodCandidate>& candidates) {
   MethodChoice choice;
   for (const MethodCandidate& candidate : candidates) choice.predictions.push_back(candidate(job));
   const std::vector<MethodPrediction>& all = choice.predictions;

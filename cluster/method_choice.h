@@ -24,7 +24,7 @@ struct MethodPrediction {
   double goodput = 0;  // as in IntervalChoice
   // The time that the fastest process alone needs for the same loss, over the time taken.
   double speedup = 0;
-  bool is_extrapolated = false;  // The job has more workers than were ever measured.
+  bool is_extrapolated = false;             // The job has more workers than were ever measured.
   std::optional<IntervalChoice> timetable;  // of a method that makes local steps
 };
 
@@ -53,7 +53,7 @@ inline constexpr char kRecipeMethod[] = "local steps";
 // Returns those of method="auto" in one job, in the order in which it may pass through them. It
 // estimates their processor time, and takes only the fragments and the revision from `recipe`.
 std::vector<MethodCandidate> CandidatesOfAuto(const JobMeasurement& job, const ModelSize& model,
-                                        LocalSteps recipe);
+                                              LocalSteps recipe);
 
 // The predictions of all candidates, and the index of the one to run.
 struct MethodChoice {
@@ -62,7 +62,8 @@ struct MethodChoice {
 };
 
 // The first candidate is the running one. It stays unless the best is clearly sooner at a loss.
-MethodChoice ChooseMethod(const JobMeasurement& job, const std::vector<MethodCandidate>& candidates);
+MethodChoice ChooseMethod(const JobMeasurement& job,
+                          const std::vector<MethodCandidate>& candidates);
 
 }  // namespace starling
 

@@ -1,7 +1,5 @@
 // What method="auto" of a script would choose, by the chooser that it calls itself
 // (cluster/method_choice.h). A cluster and a model's profile stand in for its measurement.
-//
-// That header and predict.h each declare a `Candidate`, so this one includes neither.
 #ifndef EXPERIMENTS_PREDICTION_AUTO_ADVICE_H_
 #define EXPERIMENTS_PREDICTION_AUTO_ADVICE_H_
 

@@ -228,6 +228,7 @@ filegroup(
         "requirements.txt",
         "site_jobs.py",
         "site_story.py",
+        "staged_jobs.py",
         "start_traffic.py",
         "unequal_sites.py",
         "//python/loop:workers",

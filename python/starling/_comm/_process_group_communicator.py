@@ -303,6 +303,9 @@ class ProcessGroupCommunicator(Communicator):
 
         return self._collective(start, copies.view(-1), self._others, "all-gather"), table
 
+    def has_ended(self, handle: int) -> bool:
+        return all(work.is_completed() for work, _ in self._pending[handle].works)
+
     def wait(self, handle: int) -> None:
         exchange = self._pending[handle]
         with _timeline.span(_timeline.WAIT):

@@ -72,19 +72,22 @@ class Network:
     The thread that creates it stays in the bridge's namespace.
     """
 
-    def __init__(self, sites: int, bytes_per_second: float) -> None:
+    def __init__(self, sites: int, bytes_per_second: float | None, frame: int = 1500) -> None:
+        self._frame = frame
         self._hub = _enter_new_namespace()
         _run("ip link add hub up type bridge")
         self._namespaces = [self._add_site(site, bytes_per_second) for site in range(sites)]
 
-    def _add_site(self, site: int, bytes_per_second: float) -> int:
+    def _add_site(self, site: int, bytes_per_second: float | None) -> int:
         namespace = _enter_new_namespace()
         hub = f"/proc/{os.getpid()}/fd/{self._hub}"
-        rate = f"{8 * bytes_per_second:.0f}bit"
-        _run(f"ip link add {INTERFACE} gso_max_segs 1 type veth peer name to{site} netns {hub}")
+        peer = f"peer name to{site} mtu {self._frame} netns {hub}"
+        _run(f"ip link add {INTERFACE} mtu {self._frame} gso_max_segs 1 type veth {peer}")
         _run(f"ip address add {address(site)}/24 dev {INTERFACE}")
         _run(f"ip link set {INTERFACE} up")
-        _run(f"tc qdisc add dev {INTERFACE} root tbf rate {rate} burst 3100 limit 4mb")
+        if bytes_per_second is not None:
+            shape = f"rate {8 * bytes_per_second:.0f}bit burst {2 * self._frame + 100} limit 4mb"
+            _run(f"tc qdisc add dev {INTERFACE} root tbf {shape}")
         _enter(self._hub)
         _run(f"ip link set to{site} master hub up")
         return namespace

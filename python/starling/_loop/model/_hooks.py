@@ -77,7 +77,7 @@ def after_gradient(parameter: torch.Tensor, hook: Callable[..., None]) -> Remova
         node = view_node.next_functions[0][0]
         assert node is not None
         handle = node.register_hook(hook)
-        vars(handle)["node"] = node  # Nothing else keeps it alive.
+        vars(handle)["starling_node"] = node  # Nothing else keeps it alive.
     parameter.requires_grad_(requires_grad_before)
     return handle
 

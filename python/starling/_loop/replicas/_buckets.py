@@ -80,11 +80,12 @@ class Bucket:
                 return False
         return True
 
-    def collect(self) -> None:
-        """Moves the gradients into `values`, with zeros for those that are missing."""
+    def collect(self, factor: float) -> None:
+        """Moves the gradients times `factor` into `values`, with zeros for the missing ones."""
         self._others = []
         is_in_use = _torch_internals.is_shared(self.values)
         if is_in_use and self._holds_gradients():
+            self.values.mul_(factor)
             return
         if is_in_use or not self.values.numel():  # The script may have kept an earlier gradient.
             self.values = self.values.new_empty(self._size)
@@ -102,7 +103,12 @@ class Bucket:
                 self._others.append((parameter, view))
             else:
                 parameter.grad = view
-        _batches.copy_all(views, gradients)
+        if self.values.is_cpu:  # One sweep counts there, and on a GPU few launches do.
+            for view, gradient in zip(views, gradients, strict=True):
+                torch.mul(gradient, factor, out=view)
+        else:
+            _batches.copy_all(views, gradients)
+            self.values.mul_(factor)
 
     def hand_out(self) -> None:
         """Follows the all-reduce. A parameter that nobody has used stays without a gradient."""

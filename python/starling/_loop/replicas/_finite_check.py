@@ -14,6 +14,12 @@ _MOST_IN_A_ROW = 32
 _STEPS_BETWEEN_BUFFER_BACKUPS = 50
 
 
+def _norm(vector: torch.Tensor) -> torch.Tensor:
+    if vector.is_cpu and vector.element_size() > 2:
+        return vector.dot(vector).sqrt_()  # It is several times faster there.
+    return torch.linalg.vector_norm(vector, dtype=torch.promote_types(vector.dtype, torch.float32))
+
+
 class FiniteCheck:
     """Zeroes such a gradient on its device, and tells the host in the next step at the latest."""
 
@@ -28,10 +34,7 @@ class FiniteCheck:
 
     def screen(self, vectors: Sequence[torch.Tensor]) -> None:
         self._note(self._flags.receive(waits=True))
-        norms = [
-            torch.linalg.vector_norm(one, dtype=torch.promote_types(one.dtype, torch.float32))
-            for one in vectors
-        ]
+        norms = [*map(_norm, vectors)]
         self.norm = norms[0] if len(norms) == 1 else torch.linalg.vector_norm(torch.stack(norms))
         is_bad = ~self.norm.isfinite()
         if not is_bad.is_cpu or is_bad:

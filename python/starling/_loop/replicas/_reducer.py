@@ -155,8 +155,15 @@ class GradientReducer:
         # Only the first pass can show that it is safe to send before the end.
         if current.awaited[len(current.in_flight)] or self._has_repeated_gradients:
             return
-        if self.latest:
+        if self.latest and self._may_decide(current):
             self._send_complete_buckets(current)
+
+    def _may_decide(self, current: _Pass) -> bool:
+        """The pass goes on until the statuses arrive, but NCCL needs a fixed order of calls."""
+        assert self._group is not None
+        if current.is_common is not None or self._group.comm.orders_streams:
+            return True
+        return self._group.status.has_arrived(current.announcement)
 
     def _begin_pass(self) -> _Pass | None:
         if self._is_local_until_update or not (self.overlaps and self._settings.may_sync()):
@@ -203,8 +210,8 @@ class GradientReducer:
     def _send(self, bucket: Bucket) -> _InFlight:
         assert self._group is not None
         size = self._group.size
-        bucket.collect()
-        sent = bucket.values.mul_(1 / size)
+        bucket.collect(1 / size)
+        sent = bucket.values
         if self._sends_bfloat16 and sent.element_size() > 2:
             sent = sent.bfloat16()
         self._bytes_sent += 2 * (size - 1) * sent.nbytes // size

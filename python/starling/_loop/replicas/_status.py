@@ -104,6 +104,9 @@ class StatusExchange:
             return None
         return self._post(Position.IN_BACKWARD, numbers)
 
+    def has_arrived(self, posted: Posted) -> bool:
+        return self._comm.has_ended(posted.handle)
+
     def are_all_in_backward(self, posted: Posted) -> bool:
         """Waits for the result of `announce_backward`, whose numbers must be equal too."""
         self._waits_in_backward = True
