@@ -57,6 +57,7 @@ def start() -> torch.device:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--method", default="methods/diloco", help="a recipe or a config file")
+    parser.add_argument("--group", choices=["process", "node"], help="what forms a worker")
     parser.add_argument("--text", default=argparse.__file__, help="default: a file of Python's")
     parser.add_argument("--steps", type=int, default=192)
     args = parser.parse_args()
@@ -65,7 +66,7 @@ def main() -> None:
     training, validation = read(args.text)
     torch.manual_seed(0)
     net = Gpt().to(device)
-    model = starling.DataParallel(net, method=args.method)
+    model = starling.DataParallel(net, method=args.method, group=args.group)
     optimizer = torch.optim.AdamW(model.parameters(), lr=3e-3)
     schedule = torch.optim.lr_scheduler.CosineAnnealingLR(optimizer, args.steps)
 

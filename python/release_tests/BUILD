@@ -50,6 +50,7 @@ FRAMEWORKS = [
 ]
 
 FRAMEWORK_SITES = [
+    "auto_frameworks_test.py",
     "callbacks_test.py",
     "combinations_test.py",
     "framework_defaults_test.py",

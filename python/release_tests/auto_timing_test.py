@@ -81,7 +81,7 @@ def measured_jobs(optimizers, steps=8, **settings):
     """Returns the times from which each optimizer has chosen, or has reviewed its choice."""
     machine = FakeMachine()
     net = nn.Sequential(nn.Linear(256, 64, bias=False), nn.Linear(64, 256, bias=False))
-    model = starling.DataParallel(net, method="auto", set=settings)
+    model = starling.DataParallel(net, method="auto", set=settings, group="process")
     inners = [
         torch.optim.SGD(part.parameters(), 0.01) for part in (net if optimizers > 1 else [net])
     ]

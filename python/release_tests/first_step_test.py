@@ -168,7 +168,7 @@ class TotalTest(unittest.TestCase):
     @on(2)
     def test_auto_chooses_under_any_total(self):
         for total in 2**62 - 1, sys.maxsize, 10**30, 10**400, 1e300, math.inf, 14.5:
-            loop = wrap("DataParallel", *loaded(adamw), "auto")
+            loop = wrap("DataParallel", *loaded(adamw), "auto", group="process")
             pretend(exchange_steps=2.5)
             train(*loop[:2], itertools.islice(loop.api.steps(total), 14))
             self.assertGreater(loop.api.history["choice"][-1]["at_step"], 0)
@@ -178,7 +178,7 @@ class TotalTest(unittest.TestCase):
         pretend(exchange_steps=2.5)
         measure = StepTimer._of_process
         StepTimer._of_process = lambda timer, may_idle, _: measure(timer, may_idle, sys.maxsize)
-        loop = wrap("DataParallel", *loaded(adamw), "auto")
+        loop = wrap("DataParallel", *loaded(adamw), "auto", group="process")
         train(*loop[:2], itertools.islice(loop.api.steps(sys.maxsize), 14))
         self.assertGreater(loop.api.history["choice"][-1]["at_step"], 0)
 

@@ -189,11 +189,14 @@ def keeper(folder, **options):
     return lightning.pytorch.callbacks.ModelCheckpoint(folder, "{epoch}", **options)
 
 
+RECIPE_OF_AUTO = {"auto": {"method": "auto", "group": "process"}}
+
+
 def trainer(method, *callbacks, **options):
     as_under_torchrun()
     logging.disable(logging.WARNING)
     return lightning.Trainer(
-        strategy=starling.lightning.Strategy(**METHODS.get(method, {"method": method})),
+        strategy=starling.lightning.Strategy(**(METHODS | RECIPE_OF_AUTO)[method]),
         accelerator="cpu",
         devices=2,
         max_epochs=2,

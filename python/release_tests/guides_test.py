@@ -100,7 +100,7 @@ class GuidesTest(unittest.TestCase):
             script = patched(script, diff)
             results.append(numbers(torchrun(script)))
         for baseline in fenced("ddp_to_diloco.md", "python")[1].splitlines():
-            diff = f'-model = starling.DataParallel(model, method="auto")\n+{baseline}'
+            diff = f"-{methods[-1].splitlines()[-1][1:]}\n+{baseline}"
             results.append(numbers(torchrun(patched(script, diff))))
         ddp, allreduce, auto, diloco, sparseloco = results
         self.assertEqual(allreduce[0], ddp[0])

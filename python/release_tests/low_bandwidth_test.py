@@ -58,9 +58,9 @@ def auto(api="DataParallel", settings=None):
     model = net()
     optimizer = apis.adamw(model)
     if api == "Optimizer":
-        optimizer = starling.Optimizer(model, "auto", optimizer, set=settings)
+        optimizer = starling.Optimizer(model, "auto", optimizer, set=settings, group="process")
         return apis.Loop(model, optimizer, optimizer)
-    model = starling.DataParallel(model, method="auto", set=settings)
+    model = starling.DataParallel(model, method="auto", set=settings, group="process")
     return apis.Loop(model, optimizer, model)
 
 

@@ -111,7 +111,7 @@ class GroupTest(unittest.TestCase):
     def test_what_it_cannot_mean_is_refused(self):
         own, _ = dist.new_subgroups_by_enumeration([[0], [1]])
         for options, words in [
-            ({"group": "nodes"}, 'group is "node", a ProcessGroup'),
+            ({"group": "nodes"}, 'group is "node", "process", a ProcessGroup'),
             ({"group": "node", "site": "folder"}, "the whole job is one worker"),
             ({"group": "node", "process_group": own}, "takes no process_group="),
         ]:

@@ -203,7 +203,7 @@ class FinalAverageTest(unittest.TestCase):
     def trained(settings=None, columns=1024):
         pretend(exchange_steps=2)
         model = matrix(torch.float32, columns)
-        loop = apis.wrap("DataParallel", model, adamw(model), "auto", set=settings)
+        loop = apis.wrap("DataParallel", model, adamw(model), "auto", set=settings, group="process")
         fit(*loop[:2], range(11))
         return loop
 
@@ -336,6 +336,8 @@ class LanesTest(unittest.TestCase):
 class AutoTest(unittest.TestCase):
     @staticmethod
     def auto(settings=None, **options):
+        if "site" not in options:
+            options.setdefault("group", "process")
         return apis.started("DataParallel", "auto", set=settings, **options)
 
     @on(2)

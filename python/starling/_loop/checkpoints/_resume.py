@@ -230,6 +230,7 @@ def load(
     if stepper.phase is Phase.AVERAGED:
         raise RunError("load_state_dict() was called inside averaged()")
     reconciler.check_before_joining("load_state_dict()")
+    record = _saved_state.for_method_of(session, record)
     if session.facts.is_elastic and not session.facts.has_topology:
         record = {**record, "workers": session.facts.workers}  # It is only an upper bound.
     loaded = _check_record(stepper, reconciler, record)

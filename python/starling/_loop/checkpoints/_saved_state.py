@@ -95,6 +95,18 @@ def record_of_change(session: Session, steps: int, bytes_sent: int) -> Record:
     return record | {"engine": engine, "bytes_sent": bytes_sent}
 
 
+def for_method_of(session: Session, record: Record) -> Record:
+    """Lets any method continue from method="auto" while that was all-reduce, as it can from DDP."""
+    if not record.get(STAGES) or record.get(AUTO) or session.options.is_exact_stage:
+        return record
+    steps = int(record["steps"] if "steps" in record else record["engine"]["steps"])
+    cause = "the checkpoint is of all-reduce, so the method starts from its model"
+    of_model = {
+        key: record[key] for key in (*_SHARD_KEYS, "parameters", "buffers") if key in record
+    }
+    return of_model | bare_record(session, steps, cause)
+
+
 def prepare_distributed_saves() -> None:
     _torch_internals.edit_saved_states(_save_planner.without_repeated_records)
 
@@ -156,6 +168,8 @@ def _is_left_out_when_flattened(session: Session) -> bool:
     """Flattening repeats the record for each parameter, so nothing may copy it."""
     if session.optimizer is None:
         raise ConfigError("flatten_optimizer_state_dict would lose Starling's state; leave it off")
+    if session.options.is_exact_stage:  # A load may need the keys of a later stage.
+        return _torch_internals.copies_state_dict()
     if session.facts.replicated:
         return True
     if _torch_internals.copies_state_dict():
@@ -249,6 +263,7 @@ def _record_in(in_group: Mapping[str, Any], session: Session) -> Record:
     run[EDITS] = in_group.get(EDITS)
     run[PROPERTIES] = in_group.get(PROPERTIES)
     run[LANES] = in_group.get(LANES)
+    run[STAGES] = in_group.get(STAGES)
     if stamp := _record_age.stamp_of(in_group):
         run["model_checksum"] = stamp.model_checksum
     shard = in_group.get(_shard_key(session), {})

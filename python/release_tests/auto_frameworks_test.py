@@ -1,0 +1,145 @@
+"""method="auto" in each framework: DDP's bits first, and then the recipe between two nodes."""
+
+import os
+import unittest
+
+import apis
+import starling.hf
+import torch
+import torch.distributed as dist
+import transformers
+from fake_times import pretend_waits
+from framework_jobs import EVALUATES, Job, as_under_torchrun
+from staged_jobs import count_models, history, on_nodes_of, replaying
+from workers import assert_same, on
+
+CHANGE = 2 * EVALUATES  # Lightning saves when it evaluates.
+STEPS = 4 * EVALUATES
+
+
+def job(disk, total=STEPS, options=None, **more):
+    on_nodes_of(2)
+    pretend_waits(0)
+    options = {"method": "auto", **(options or {})}
+    return Job(disk, total, options, examples=32, shuffle=False, keeps_outer_step=True, **more)
+
+
+def stop_after(steps):
+    def after_step(job, api):
+        if job.step() + 1 == steps:
+            api.should_stop(True)
+
+    return after_step
+
+
+class FrameworksTest(unittest.TestCase):
+    def check_change(self, framework):
+        """Returns the end of a run, whose nodes are equal up to the change and differ after it."""
+
+        def after_step(job, api):
+            models.append(count_models(job.model))
+            histories.append(api.history)
+
+        models = []
+        histories = []
+        end = job("whole", options=replaying(CHANGE), after_step=after_step).run(framework)
+        self.assertEqual(models[: CHANGE + 1], CHANGE * [1] + [2])
+        self.assertEqual(histories[-1], history(CHANGE))
+        return end
+
+    def check_resumes(self, framework, end):
+        for steps in CHANGE - EVALUATES, CHANGE, CHANGE + EVALUATES:
+            disk = f"disk{steps}"
+            if framework in ("trainer", "lightning"):
+                job(disk, steps, replaying(CHANGE)).run(framework)
+            else:
+                job(disk, STEPS, replaying(CHANGE), after_step=stop_after(steps)).run(framework)
+            resumed = job(disk, options=replaying(CHANGE)).run(framework)
+            self.assertEqual(min(resumed["batches"]), steps)
+            assert_same(resumed["w"], end["w"], 0)
+
+    @on(4)
+    def test_trainer(self):
+        assert_same(job("a").run("trainer")["w"], job("b", is_plain=True).run("trainer")["w"], 0)
+        self.check_resumes("trainer", self.check_change("trainer"))
+
+    @on(4)
+    def test_lightning(self):
+        plain = job("b", is_plain=True).run("lightning")
+        assert_same(job("a").run("lightning")["w"], plain["w"], 0)
+        self.check_resumes("lightning", self.check_change("lightning"))
+
+    @on(4)
+    def test_accelerate(self):
+        self.check_resumes("accelerate", self.check_change("accelerate"))
+
+    @on(4)
+    def test_fabric(self):
+        self.check_resumes("fabric", self.check_change("fabric"))
+
+
+def language_trainer(folder, steps, **options):
+    """Its examples have unequal numbers of tokens, which the Trainer counts over all processes."""
+    as_under_torchrun()
+    torch.manual_seed(0)
+    config = transformers.GPT2Config(vocab_size=32, n_positions=8, n_embd=16, n_layer=1, n_head=2)
+    model = transformers.GPT2LMHeadModel(config)
+    rows = []
+    for number, tokens in enumerate(torch.randint(32, (64, 8))):
+        rows.append(
+            {"input_ids": tokens, "labels": tokens.where(torch.arange(8) > number % 5, -100)}
+        )
+    arguments = transformers.TrainingArguments(
+        folder,
+        per_device_train_batch_size=2,
+        gradient_accumulation_steps=2,
+        max_steps=steps,
+        learning_rate=0.01,
+        save_steps=2,
+        use_cpu=True,
+        ddp_backend="gloo",
+        disable_tqdm=True,
+    )
+    kind = starling.hf.Trainer if options else transformers.Trainer
+    trainer = kind(model, arguments, train_dataset=rows, **options)
+    trainer.remove_callback(transformers.PrinterCallback)
+    return trainer
+
+
+class LanguageModelTest(unittest.TestCase):
+    @on(4)
+    def test_the_trainer_has_ddps_bits_and_its_checkpoints_open_under_ddp(self):
+        plain = language_trainer("plain", 4)
+        plain.train()
+        ours = language_trainer("ours", 4, method="auto")
+        with apis.told(None):
+            ours.train()
+        assert_same(ours.model, plain.model, 0)
+        sizes = [
+            os.path.getsize(f"ours/checkpoint-2/{name}")
+            for name in ("optimizer.pt", "starling_3.pt")
+        ]
+        self.assertLess(sizes[1], sizes[0] / 5)
+        resumed = language_trainer("resumed", 4)
+        resumed.train("ours/checkpoint-2")
+        assert_same(resumed.model, plain.model, 1e-5)
+
+    @on(4)
+    def test_after_the_change_it_counts_tokens_only_inside_a_node(self):
+        def reduce(tensor, *arguments, group=None, **options):
+            sizes.add(dist.get_world_size(group))
+            return all_reduce(tensor, *arguments, group=group, **options)
+
+        on_nodes_of(2)
+        sizes = set()
+        all_reduce = dist.all_reduce
+        dist.all_reduce = reduce
+        trainer = language_trainer("ours", CHANGE + 3, method="auto", **replaying(CHANGE))
+        trainer.train()
+        self.assertFalse(trainer.args.average_tokens_across_devices)
+        self.assertIn(2, sizes)
+        self.assertEqual(count_models(trainer.model), 1)
+
+
+if __name__ == "__main__":
+    unittest.main()

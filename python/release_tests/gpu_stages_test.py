@@ -1,0 +1,114 @@
+"""method="auto" in one job, on the referee's GPUs and over NCCL."""
+
+import math
+import unittest
+import warnings
+from unittest import mock
+
+import gpus
+
+# isort: split
+import torch
+import torch.distributed as dist
+from apis import APIS, told
+from fake_times import pretend, pretend_waits
+from staged_jobs import (
+    CHANGE,
+    count_models,
+    load,
+    on_nodes_of,
+    recipes_of,
+    replaying,
+    saved,
+    started,
+    wide_net,
+)
+from starling._loop.auto import _connections, _stages
+from workers import assert_same, loss, on, train
+
+STEPS = 10
+
+
+class AllReduceTest(unittest.TestCase):
+    @on(3)
+    def test_it_has_ddps_bits(self):
+        for dtype in torch.float32, torch.bfloat16:
+            expected = train(*started("DDP", wide_net(dtype))[:2], range(4))
+            for api in APIS:
+                assert_same(train(*started(api, wide_net(dtype))[:2], range(4)), expected, 0)
+
+    @on(2)
+    def test_a_step_makes_the_host_wait_for_its_gpu_no_more_often_than_under_ddp(self):
+        on_nodes_of(1)  # It then keeps measuring.
+        waits = []
+        for api in "DDP", "DataParallel":
+            loop = started(api)
+            train(*loop[:2], range(17))
+            before = gpus.counts()
+            train(*loop[:2], range(17, 27))
+            waits.append((gpus.counts() - before)["host_waits"])
+        self.assertLessEqual(waits[1], waits[0])
+
+    @on(2)
+    def test_a_batch_that_is_not_finite_stays_out_of_the_weights(self):
+        loop = started("DataParallel")
+        with told("mean gradient of a step was not finite"):
+            for step in range(4):
+                (
+                    loss(loop.model, step) * (math.nan if step == dist.get_rank() == 1 else 1)
+                ).backward()
+                loop.optimizer.step()
+                loop.optimizer.zero_grad()
+        self.assertTrue(all(one.isfinite().all() for one in loop.model.parameters()))
+
+    @on(2)
+    def test_unequal_passes_also_where_gloo_cannot_connect_the_hosts(self):
+        def trained():
+            loop = started("DataParallel")
+            for step in range(4):
+                for part in range(1 + (step + dist.get_rank()) % 2):
+                    loss(loop.model, 2 * step + part).backward()
+                loop.optimizer.step()
+                loop.optimizer.zero_grad()
+            self.assertEqual(count_models(loop.model), 1)
+            return loop.model
+
+        expected = trained()
+        with mock.patch.object(_connections, "why_no_gloo", return_value="no interface"):
+            assert_same(trained(), expected, 0)
+
+
+class ChangeTest(unittest.TestCase):
+    def setUp(self):
+        warnings.simplefilter("ignore")
+
+    @on(4)
+    def test_a_resume_before_at_and_after_it_is_bitwise(self):
+        on_nodes_of(2)
+        for api in APIS:
+            loop = started(api, **replaying())
+            checkpoints = []
+            train(*loop[:2], range(STEPS), lambda _: checkpoints.append(saved(loop)))  # noqa: B023
+            self.assertEqual(count_models(loop.model), 2)
+            for step in CHANGE - 1, CHANGE, CHANGE + 2:
+                resumed = load(started(api, **replaying()), checkpoints[step - 1])
+                assert_same(train(*resumed[:2], range(step, STEPS)), loop.model, 0)
+                resumed.api.close()
+
+    @on(4)
+    def test_the_outer_state_goes_to_the_host_if_any_gpu_lacks_room(self):
+        on_nodes_of(2)
+        pretend_waits(10)
+        pretend(exchange_steps=1)
+        for is_full in False, dist.get_rank() == 3:
+            with mock.patch.object(_stages, "has_room_on_gpu", return_value=not is_full):
+                loop = started("DataParallel")
+                train(*loop[:2], range(STEPS), lambda _: torch.cuda.synchronize())
+            self.assertEqual(recipes_of(loop)[-1], "methods/slow_link")
+        self.assertTrue(loop.api.history["choice"][-1]["offload"])
+        replay = started("DataParallel", set={"faults": loop.api.history})
+        assert_same(train(*replay[:2], range(STEPS)), loop.model, 0)
+
+
+if __name__ == "__main__":
+    unittest.main()
