@@ -2,6 +2,8 @@
 
 import contextlib
 import math
+import os
+import signal
 import unittest
 import warnings
 
@@ -12,7 +14,7 @@ import torch.distributed as dist
 from apis import APIS, told
 from staged_jobs import CHANGE, count_models, on_nodes_of, replaying, started
 from torch import nn
-from workers import assert_same, loss, net, on, train
+from workers import assert_same, loss, net, on, run, train
 
 STEPS = 12
 PROCESSES = 4
@@ -164,6 +166,28 @@ class AllReduceTest(unittest.TestCase):
         train(*loop[:2], after=lambda step: model[0].requires_grad_(step >= 3))
         self.assertFalse(initial.equal(model[0].weight))
         self.assertEqual(count_models(model), 1)
+
+    def test_a_dead_process_is_named(self):
+        def work():
+            loop = started("DataParallel")
+            train(*loop[:2], range(3))
+            dist.barrier()
+            if dist.get_rank() == 2:
+                os.kill(os.getpid(), signal.SIGKILL)
+            with self.assertRaisesRegex(starling.RunError, "worker 2"):
+                train(*loop[:2])
+
+        run(3, work, lost=[2])
+
+    @on(2)
+    def test_the_average_follows_an_edit_of_one_process(self):
+        loop = started("DataParallel")
+        train(*loop[:2], range(3))
+        bias = loop.model.module[0].bias
+        expected = bias.detach() + 0.5
+        bias.data += dist.get_rank()
+        loop.api.average()
+        assert_same(bias.detach(), expected, 1e-6)
 
     @on(2)
     def test_a_step_of_one_process_alone_is_an_error_and_no_hang(self):

@@ -24,7 +24,7 @@ def trained_model(api, method, steps=apis.EVERY + 1, **options):
 class DroppedTest(unittest.TestCase):
     @on(2)
     def test_it_is_freed_even_if_the_script_keeps_the_model(self):
-        for api, method in itertools.product(apis.APIS, apis.METHODS):
+        for api, method in itertools.product(apis.APIS, [*apis.METHODS, "auto"]):
             check_freed(functools.partial(trained_model, api, method))
 
     @on(4)

@@ -100,6 +100,22 @@ class FailureTest(unittest.TestCase):
         self.lose_worker_2("DataParallel", "allreduce", signal.SIGKILL, words)
         self.lose_worker_2("Optimizer", "gossip", signal.SIGKILL, "worker 2 is dead")
 
+    def test_one_that_dies_in_an_all_reduce_of_auto_leaves_nothing_to_save(self):
+        def work():
+            loop = impatient("DataParallel", "auto", 2)
+            train(*loop[:2], range(3))
+            if dist.get_rank() == 2:
+                communicator = _process_group_communicator.ProcessGroupCommunicator
+                communicator.start_sum = lambda *_: os.kill(os.getpid(), signal.SIGKILL)
+            with self.assertRaisesRegex(starling.RunError, "worker 2 is dead"):
+                train(*loop[:2], range(100))
+            for saved in loop.optimizer, loop.model:
+                with self.assertRaisesRegex(starling.RunError, "weights are undefined"):
+                    saved.state_dict()
+            loop.api.close()
+
+        run(3, work, lost=[2])
+
     def test_a_stopped_peer(self):
         self.lose_worker_2("DataParallel", "diloco", signal.SIGSTOP, "worker 2 is dead or too slow")
 

@@ -23,7 +23,10 @@ RELEASE = "8211d3ee"
 ALSO_BY_DEFAULT = {"49ad9885": ["gpu_site_bytes_test.py"]}
 # For each release, entries FILE:CASE with their reasons, such as a documented change.
 LEFT_OUT: dict[str, list[str]] = {
-    RELEASE: [],
+    RELEASE: [
+        # It constructs the private Job, whose fields are two records now.
+        "auto_timing_test.py:test_it_names_what_limits_the_speedup",
+    ],
     "49ad9885": [
         # It expects evaluations to repeat the outer model.
         "low_bandwidth_test.py:test_under_auto_only_the_last_iteration_averages_exactly",
@@ -35,13 +38,53 @@ LEFT_OUT: dict[str, list[str]] = {
 }
 _RECIPE = '{"recipe": "methods/low_bandwidth"}'
 _REVISION = '{"recipe": "methods/slow_link_v1"}'
+_PROCESS = 'group="process"'
+_ENGINE = "from starling._loop.engine"
+_AUTO = "from starling._loop.auto"
+_WINDOW = {f"{_ENGINE} import _auto_window": f"{_AUTO} import _window as _auto_window"}
+_TIMING = {f"{_ENGINE}._auto_timing": f"{_AUTO}._timing"}
+_SCHEDULE = {f"{_ENGINE}._auto_schedule": f"{_ENGINE}._schedule"}
 # For each release, replacements in its files, where a small one keeps a case out of LEFT_OUT.
 EDITS: dict[str, dict[str, dict[str, str]]] = {
     RELEASE: {
         # The table must name every recipe.
         "docs/combinations.md": {"`slow_link` and `low": "`slow_link`, `slow_link_v1` and `low"},
+        # The private modules of auto have other names. Its recipe needs the option in one job.
+        "python/release_tests/auto_changes_test.py": {
+            **_SCHEDULE,
+            f"{_ENGINE}._auto_window": f"{_AUTO}._window",
+        },
+        "python/release_tests/auto_timing_test.py": {
+            f"{_ENGINE} import _auto_report, _auto_timing, _auto_window": (
+                f"{_AUTO} import _report as _auto_report, _timing as _auto_timing, "
+                "_window as _auto_window"
+            ),
+            f"{_ENGINE}._auto_choice": f"{_AUTO}._choice",
+            "set=settings)": f"set=settings, {_PROCESS})",
+            "dataclasses.replace(job, ": "job.with_times(",
+            **{
+                f"job.{name}": f"job.times.{name}"
+                for name in ("step_ms", "latency_ms", "ms_per_mb")
+            },
+            **{f"job.{name}": f"job.recipe.{name}" for name in ("compression_ms", "exchange_mb")},
+        },
+        "docs/quickstart.md": {"--method=auto": "--method=auto --group=process"},
+        "docs/ddp_to_diloco.md": {'(model, method="auto")': f'(model, method="auto", {_PROCESS})'},
+        "python/release_tests/guides_test.py": {'method="auto")': f'method="auto", {_PROCESS})'},
+        "python/release_tests/fake_times.py": _WINDOW | _TIMING,
+        "python/release_tests/gpu_sites_test.py": _TIMING,
+        "python/release_tests/three_weeks.py": _WINDOW,
+        "python/release_tests/low_bandwidth_test.py": {
+            **_SCHEDULE,
+            "optimizer, set=settings)": f"optimizer, set=settings, {_PROCESS})",
+            '"auto", set=settings)': f'"auto", set=settings, {_PROCESS})',
+        },
         # These cases compare with revision 1 of the recipe, which the option must restore.
         "python/release_tests/slow_link_test.py": {
+            '"auto", set=settings)': f'"auto", set=settings, {_PROCESS})',
+            '"auto", set=settings, **options)': (
+                f'"auto", set=settings, **(options or dict({_PROCESS})))'
+            ),
             'inner, "slow_link", set=every(interval))': (
                 f'inner, "slow_link", set=every(interval) | {_REVISION})'
             ),
@@ -56,7 +99,9 @@ EDITS: dict[str, dict[str, dict[str, str]]] = {
     },
     "49ad9885": {
         # The option of docs/upgrade.md must restore the choices that these cases expect of auto.
+        "python/release_tests/fake_times.py": _TIMING,
         "python/release_tests/low_bandwidth_test.py": {
+            **_SCHEDULE,
             "settings=None):": f"settings=None):\n    settings = {_RECIPE} | (settings or {{}})",
             'method="auto", group=mesh': f'method="auto", group=mesh, set={_RECIPE}',
         },

@@ -181,7 +181,7 @@ class StagedOptimizerTrainings(_StagedTrainings):
         training.sync_initial_model()
         training.run(base_state)
         super().__init__(training, model)
-        for module in list(model) if type(model) is torch.nn.ModuleList else [model]:
+        for module in _hooks.roots_of(model):
             hook = _hooks.BeforeForward(_hooks.weakly(self._before_forward), optional=True)
             training.on_close(_torch_internals.before_forward(module, hook).remove)
 

@@ -15,7 +15,8 @@ from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import LoadedWeights
 from starling._loop.engine._stepper import Phase
 from starling._loop.engine._tokens import checked_count
-from starling._loop.model._parameters import local
+from starling._loop.model import _hooks
+from starling._loop.model._parameters import checksum, local
 from starling._loop.plan import _engine_state
 from starling._loop.plan._options import Options
 from starling._loop.plan._run_length import known_steps
@@ -89,6 +90,13 @@ class StagedTraining(Training):
         super().__init__(session)
         model.trainings.append(self)
         self.on_close(lambda: self._model.trainings.remove(self))
+        if session.comm.orders_streams:
+            for root in _hooks.roots_of(session.model):
+                hook = _torch_internals.before_save(root, _hooks.weakly(self._before_save))
+                self.on_close(hook.remove)
+
+    def _before_save(self, *_: object) -> None:
+        self._stages.before_save()
 
     def move_to(self, model: StagedModel) -> None:
         self._model.trainings.remove(self)
@@ -238,10 +246,12 @@ class StagedTraining(Training):
     def average(self, exact: bool = False) -> None:
         if self._stage.method.is_all_reduce and not self.stepper.is_average:
             self.session.check_usable()
-            self._stages.await_backward_passes()
+            params = self.session.parameters.params
+            are_equal = self._stages.are_equal(sum(map(checksum, params)))
             super().average(exact)
-            with self.session.abort_on_error():  # A script may have edited them in one process.
-                self.session.model_sync().mean([*map(local, self.session.parameters.params)])
+            if not are_equal:  # The script has edited the weights of one process.
+                with self.session.abort_on_error():
+                    self.session.model_sync().mean([*map(local, params)])
         else:
             super().average(exact)
 
@@ -255,6 +265,7 @@ class StagedTraining(Training):
             return dict(self._torch_state.state_dict())
         if _torch_internals.in_distributed_checkpoint():
             self._model.follow_loads()
+        self._stages.before_save()
         if self._loaded is None:
             return super().state_dict(at_top)
         torch_state = dict(self._torch_state.state_dict())

@@ -49,6 +49,15 @@ class Connections:
     def _groups(self) -> list[ReplicaGroup]:
         return [self.job] if self._node is None else [self._node, self.job]
 
+    def synchronize(self) -> None:
+        """On GPUs, raises unless the all-reduces so far have succeeded."""
+        for group in self._groups():
+            group.comm.synchronize()
+
+    @property
+    def has_undefined_values(self) -> bool:
+        return any(group.comm.has_undefined_values for group in self._groups())
+
     def abort(self) -> None:
         for group in self._groups():
             group.abort()

@@ -19,8 +19,9 @@ from starling._loop.auto._choice import LocalSteps, ModelSize, TimeShares
 from starling._loop.auto._connections import Connections
 from starling._loop.auto._stage_choice import StageChooser, StageJob
 from starling._loop.auto._stage_report import StageReport
-from starling._loop.engine._session import Session
+from starling._loop.engine._session import UNDEFINED_WEIGHTS, Session
 from starling._loop.engine._state_placement import StateSize, has_room_on_gpu
+from starling._loop.model import _hooks
 from starling._loop.model._buffers import BufferSync
 from starling._loop.plan._auto_request import REVISION_KEY
 from starling._loop.plan._options import Options
@@ -276,12 +277,26 @@ class AutoStages:
             self.connections.abort()
             raise
 
+    def before_save(self, *_: object) -> None:
+        """Keeps a checkpoint from holding what a failed all-reduce has left on the GPU."""
+        if not self._failure:
+            with self._failing_together():
+                self.connections.synchronize()
+        elif self.connections.has_undefined_values:
+            raise RunError(UNDEFINED_WEIGHTS.format(self._failure))
+
+    def are_equal(self, number: float) -> bool:
+        """Compares it between the replicas, once all have ended their backward passes."""
+        if self.replicas.is_alone:
+            return True
+        with self._failing_together():
+            self.replicas.reducer.end_pass()
+            rows = self.replicas.group.gather(Position.BETWEEN_STEPS, [number])
+        return all(row == rows[0] for row in rows)
+
     def await_backward_passes(self) -> None:
         """Precedes a collective that replicas begin after different numbers of passes."""
-        if not self.replicas.is_alone:
-            with self._failing_together():
-                self.replicas.reducer.end_pass()
-                self.replicas.group.gather(Position.BETWEEN_STEPS)
+        self.are_equal(0)
 
     def agree_on_update(self, request: StepRequest | Intent) -> Update:
         own = (
@@ -345,4 +360,7 @@ class AutoStages:
     def close(self, wait: bool) -> None:
         self.replicas.set_group(None)
         self.connections.close(wait and not self._failure)
-        self._failure = self._failure or "is closed"
+        self._failure = self._failure or "was closed"
+        if self.connections.has_undefined_values:
+            for member in self.replicas.members:
+                _hooks.refuse_saving(member.model, UNDEFINED_WEIGHTS.format(self._failure))

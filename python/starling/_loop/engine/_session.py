@@ -36,7 +36,7 @@ from starling._plugins import _shared_state
 if TYPE_CHECKING:
     from torch.utils.hooks import RemovableHandle
 
-_UNDEFINED = (
+UNDEFINED_WEIGHTS = (
     "the weights are undefined, so resume from the last checkpoint: the GPU has continued without "
     "the values of an exchange when the training {}"
 )
@@ -416,7 +416,7 @@ class Session:
         if not self.has_ended:
             self.synchronize()
         elif self.comm.has_undefined_values:
-            raise RunError(_UNDEFINED.format(self._failure))
+            raise RunError(UNDEFINED_WEIGHTS.format(self._failure))
 
     def quiesce(self) -> None:
         """Waits for the exchanges in flight."""
@@ -495,5 +495,7 @@ class Session:
             self._is_closed = True
             self._remove_hooks()
             if self.comm.has_undefined_values:
-                _hooks.refuse_saving(self.model, _UNDEFINED.format(self._failure or "was closed"))
+                _hooks.refuse_saving(
+                    self.model, UNDEFINED_WEIGHTS.format(self._failure or "was closed")
+                )
         self.membership.raise_interruption()

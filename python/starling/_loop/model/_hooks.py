@@ -107,6 +107,11 @@ def gets_gradient(parameter: torch.Tensor) -> bool:
         return _torch_internals.will_run(torch.autograd.graph.get_gradient_edge(parameter).node)
 
 
+def roots_of(model: torch.nn.Module) -> list[torch.nn.Module]:
+    """Returns the modules that the script calls, of which a list stands for several."""
+    return list(model) if type(model) is torch.nn.ModuleList else [model]
+
+
 def _modules_with_parameters(model: torch.nn.Module) -> list[torch.nn.Module]:
     return [module for module in model.modules() if list(module.parameters(recurse=False))]
 

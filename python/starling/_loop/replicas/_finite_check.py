@@ -34,6 +34,8 @@ class FiniteCheck:
 
     def screen(self, vectors: Sequence[torch.Tensor]) -> None:
         self._note(self._flags.receive(waits=True))
+        if not vectors:
+            return
         norms = [*map(_norm, vectors)]
         self.norm = norms[0] if len(norms) == 1 else torch.linalg.vector_norm(torch.stack(norms))
         is_bad = ~self.norm.isfinite()

@@ -48,7 +48,7 @@ class StepMode:
         session = self._session
         model = self._session.model
         self._guards.start()
-        roots = list(model) if type(model) is torch.nn.ModuleList else [model]
+        roots = _hooks.roots_of(model)
         wrappers = [
             module for module in model.modules() if isinstance(module, DistributedDataParallel)
         ]
