@@ -1,6 +1,5 @@
 #include "cluster/method_choice.h"
 
-#include <algorithm>
 #include <map>
 #include <set>
 #include <utility>
@@ -116,12 +115,12 @@ std::vector<MethodCandidate> CandidatesOfAuto(const JobMeasurement& job, const M
 MethodChoice ChooseMethod(const JobMeasurement& job,
                           const std::vector<MethodCandidate>& candidates) {
   MethodChoice choice;
-  for (const MethodCandidate& candidate : candidates) choice.predictions.push_back(candidate(job));
-  const std::vector<MethodPrediction>& all = choice.predictions;
-  const auto best = std::max_element(
-      all.begin(), all.end(), [](const auto& a, const auto& b) { return a.speedup < b.speedup; });
-  if (best != all.end() && all.front().speedup <= kMostTimeOfSuccessor * best->speedup) {
-    choice.chosen = static_cast<int>(best - all.begin());
+  for (const MethodCandidate& candidate : candidates) {
+    choice.predictions.push_back(candidate(job));
+    const double speedup = choice.predictions.back().speedup;
+    if (choice.predictions[choice.chosen].speedup <= kMostTimeOfSuccessor * speedup) {
+      choice.chosen = static_cast<int>(choice.predictions.size()) - 1;
+    }
   }
   return choice;
 }

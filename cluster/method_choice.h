@@ -61,7 +61,8 @@ struct MethodChoice {
   int chosen = 0;
 };
 
-// The first candidate is the running one. It stays unless the best is clearly sooner at a loss.
+// The first candidate is the running one. Each further one is less exact or less certain, so it
+// wins only if it is clearly sooner at a loss than the winner among those before it.
 MethodChoice ChooseMethod(const JobMeasurement& job,
                           const std::vector<MethodCandidate>& candidates);
 

@@ -71,6 +71,19 @@ TEST(MethodChoice, AFurtherCandidateWinsOnlyIfItIsATenthSooner) {
   EXPECT_EQ(Winner(job, candidates).method, "fake");
 }
 
+TEST(MethodChoice, ItMustAlsoBeATenthSoonerThanAnEarlierWinner) {
+  const JobMeasurement job = NodesAt(2, 8, 400);
+  EXPECT_EQ(ChooseMethod(job, {WithSpeedup(1), WithSpeedup(1.2), WithSpeedup(1.3)}).chosen, 1);
+  EXPECT_EQ(ChooseMethod(job, {WithSpeedup(1), WithSpeedup(1.05), WithSpeedup(1.12)}).chosen, 2);
+}
+
+TEST(MethodChoice, AWaitInsideTheNodesCountsAgainstLocalSteps) {
+  JobMeasurement job = NodesAt(2, 4, 1);
+  job.node_time_share = 0.95;
+  job.bfloat16_time_share = 1;
+  EXPECT_EQ(Winner(job, CandidatesFor(job)).method, kExactMethod);
+}
+
 TEST(MethodChoice, ANodeHasThePaceOfItsSlowestProcess) {
   JobMeasurement job = NodesAt(2, 4, 1);
   const MethodPrediction equal = Winner(job, CandidatesFor(job));

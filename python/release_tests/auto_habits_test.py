@@ -278,6 +278,21 @@ class BothStagesTest(unittest.TestCase):
         self.check(weigh_own_gradient)
 
     @on(PROCESSES)
+    def test_the_sampler_gives_the_same_batches_in_every_stage(self):
+        def batches(api, **options):
+            loop = started(api, **options)
+            sampler = starling.Sampler(loop.api, range(96), 2)
+            found = []
+            for step, batch in zip(loop.api.steps(STEPS), sampler, strict=False):
+                train(*loop[:2], [step])
+                found.append(batch)
+            return found
+
+        on_nodes_of(2)
+        for api in APIS:
+            self.assertEqual(batches(api, **replaying()), batches(api, group="process"))
+
+    @on(PROCESSES)
     def test_the_script_sees_a_worker_for_each_process(self):
         def check(step):
             api = loop.api

@@ -35,7 +35,7 @@ def pretend_waits(waiting_steps: float, bfloat16_share: float = 0.5) -> None:
         return _take_oldest(meter)._replace(**made_up)
 
     WaitMeter.take_oldest = times  # type: ignore[method-assign, assignment]
-    _probe.time_shares = lambda *_: TimeShares(bfloat16_share, in_node=0)  # type: ignore[assignment]
+    _probe.time_shares = lambda *_: TimeShares(bfloat16_share, in_node=0)
 
 
 def shorten_windows() -> None:

@@ -111,7 +111,7 @@ def checkpoint_each_shard(accelerator: "Accelerator", wrappers: list[DataParalle
         return _worker_files.in_folder(folders[-1], rank)
 
     def files() -> ShardFiles:
-        shards = TrainingHandle(wrappers[0]).processes_in_worker
+        shards = TrainingHandle(wrappers[0]).in_worker.processes
         return ShardFiles(path_of, accelerator._optimizers, shards)
 
     @functools.wraps(original_save)

@@ -36,10 +36,10 @@ class CallbackEdits:
     def average_if_final(self) -> None:
         """Averages again if callbacks have made the workers differ. All processes call it."""
         checksums = self._current_checksums()
-        own = checksums != self._checksums, (self._handle.rank_in_worker, *checksums)
+        own = checksums != self._checksums, (self._handle.in_worker.rank, *checksums)
         reports = [own] * dist.get_world_size()
         dist.all_gather_object(reports, own)
-        differ = len({shard for _, shard in reports}) > self._handle.processes_in_worker
+        differ = len({shard for _, shard in reports}) > self._handle.in_worker.processes
         if differ and any(has_changed for has_changed, _ in reports):
             self._handle.forget_average()
             self._run.average()

@@ -13,6 +13,7 @@ import torch
 
 from starling._errors import ConfigError
 from starling._loop._training_mixin import TrainingMixin
+from starling._loop._trainings import RankInWorker
 from starling._loop._wrapped import AllReduceTrainings, DataParallelTrainings
 from starling._loop.checkpoints._record_age import has_outdated_record
 from starling._loop.checkpoints._replica_state import replica_parts, restore_replica_parts, steps_in
@@ -90,12 +91,8 @@ class TrainingHandle:
         return self._trainings.gradient_group()
 
     @property
-    def rank_in_worker(self) -> int:
-        return self._trainings.base.session.mesh.rank_in_worker
-
-    @property
-    def processes_in_worker(self) -> int:
-        return len(self._trainings.base.session.mesh.worker_ranks)
+    def in_worker(self) -> RankInWorker:
+        return self._trainings.in_worker
 
     @property
     def is_sharded(self) -> bool:

@@ -56,7 +56,7 @@ class SiteHandle(TrainingHandle):
     @property
     def listed_workers(self) -> int:
         """The sites that the folder lists, or the workers of the job."""
-        return self._trainings.base.session.plan.listed_workers
+        return self._trainings.listed_workers
 
     @property
     def total_steps(self) -> int:

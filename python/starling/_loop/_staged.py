@@ -18,7 +18,7 @@ from starling._errors import ConfigError
 from starling._loop._per_optimizer import PerOptimizerTrainings
 from starling._loop._staged_training import StagedModel, StagedTraining
 from starling._loop._training import Training
-from starling._loop._trainings import Trainings
+from starling._loop._trainings import RankInWorker, Trainings
 from starling._loop.auto._stages import AutoStages, JoinRules
 from starling._loop.engine._session import Session
 from starling._loop.model import _hooks
@@ -99,6 +99,14 @@ class _StagedTrainings(Trainings):
     @property
     def worker(self) -> int:
         return self._stages.connections.job.rank
+
+    @property
+    def listed_workers(self) -> int:
+        return self.facts.workers
+
+    @property
+    def in_worker(self) -> RankInWorker:
+        return RankInWorker(rank=0, processes=1)
 
     @property
     def members(self) -> list[int]:

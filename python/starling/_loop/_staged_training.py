@@ -197,10 +197,10 @@ class StagedTraining(Training):
     def _change_to(self, stage: Stage) -> None:
         old = self.session
         options = self._stages.options_for(self._options, stage)
-        model, optimizer = old.model, old.optimizer
+        trained = old.model, old.optimizer
         syncs = self.mode.syncs
         self._replace_session(
-            lambda: Session(options, old.parameters.device, lambda: (model, optimizer), old.groups)
+            lambda: Session(options, old.parameters.device, lambda: trained, old.groups)
         )
         self.mode.set_syncs(syncs)
         self._stage = stage

@@ -4,7 +4,7 @@ import contextlib
 import os
 import sys
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import torch
 import torch.distributed as dist
@@ -26,6 +26,13 @@ from starling._loop.stepping._mode import StepMode
 
 if TYPE_CHECKING:
     from torch.distributed import ProcessGroup
+
+
+class RankInWorker(NamedTuple):
+    """This process's place among those of its worker, as the script sees that."""
+
+    rank: int
+    processes: int
 
 
 class Trainings:
@@ -170,6 +177,15 @@ class Trainings:
     @property
     def worker(self) -> int:
         return self.base.session.plan.worker
+
+    @property
+    def listed_workers(self) -> int:
+        return self.base.session.plan.listed_workers
+
+    @property
+    def in_worker(self) -> RankInWorker:
+        mesh = self.base.session.mesh
+        return RankInWorker(mesh.rank_in_worker, len(mesh.worker_ranks))
 
     @property
     def members(self) -> list[int]:

@@ -64,7 +64,7 @@ class ModelSelection:
         if self._has_warned or math.isclose(min(values), max(values), rel_tol=_ROUNDING):
             return
         self._has_warned = True
-        if self._handle.rank_in_worker == 0:
+        if self._handle.in_worker.rank == 0:
             _warnings.warn(
                 f"the sites measure {name} from {min(values):.4g} to {max(values):.4g} on one "
                 "model. Early stopping and the best model follow their mean, which shifts when a "

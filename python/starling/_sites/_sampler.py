@@ -162,8 +162,8 @@ class Sampler:
             examples=len(dataset),
             batch_size=batch_size,
             site=run.worker,
-            process=self._handle.rank_in_worker,
-            num_processes=self._handle.processes_in_worker,
+            process=self._handle.in_worker.rank,
+            num_processes=self._handle.in_worker.processes,
             seed=seed,
             shuffle=shuffle,
             drop_last=drop_last,
@@ -215,7 +215,7 @@ class Sampler:
             if has_jumped(previous_step, step):
                 batches = start()
             previous_step = step
-            if self._handle.is_in_site_loop and self._handle.rank_in_worker == 0:
+            if self._handle.is_in_site_loop and self._handle.in_worker.rank == 0:
                 self._warn_of_coverage()
             yield next(batches)
 

@@ -184,7 +184,7 @@ class Site:
 def warn_of_own_model(model: DataParallel) -> None:
     """Says nothing at a time limit, after which the site is expected back."""
     handle = SiteHandle(model)
-    if handle.rank_in_worker == 0 and not (handle.facts.workers_are_equal or handle.was_signalled):
+    if handle.in_worker.rank == 0 and not (handle.facts.workers_are_equal or handle.was_signalled):
         _warnings.warn(
             f"this site stops alone after {handle.step} steps, so it has its own model and not the "
             "average. should_stop(True, all_sites=True) stops all sites together"

@@ -46,7 +46,9 @@ from tests.peers.payoff import network
 CELLS = {
     "1x4@0": "one machine",
     "2x4@0.05": "1 B parameters, steps of 3 s, 200 Gbit/s",
+    "2x4@0.4": "1 B parameters, steps of 3 s, 25 Gbit/s",
     "4x2@0.9": "GPT-2, steps of 178 ms, 25 Gbit/s",
+    "2x4@2.2": "GPT-2, steps of 178 ms, 10 Gbit/s",
     "2x4@10.7": "1 B parameters, steps of 3 s, 1 Gbit/s",
 }
 PEERS = ["DDP", "DDP bf16", "Decent-DP"]
@@ -189,7 +191,8 @@ def _measure(cluster: Cluster, arm: str, cell: Cell, args: argparse.Namespace) -
     outcome = cluster.run(work, seconds=750 * args.step, as_sites=bool(folders))
     rows = [Row(*result) for result in outcome.results]
     if args.verbose:
-        print(*re.findall(r"starling: auto.*", outcome.log), sep="\n")
+        for message in re.findall(r"starling: auto.*", outcome.log):
+            print(message)
     return rows[0]._replace(
         seconds=statistics.mean(row.seconds for row in rows),
         bytes_per_step=statistics.mean(row.bytes_per_step for row in rows),

@@ -36,6 +36,7 @@ class _Verdict(NamedTuple):
 
     running: _engine.MethodPrediction
     chosen: _engine.MethodPrediction
+    best_of_all_reduce: float  # a speed-up
 
     @property
     def gain(self) -> float:
@@ -85,8 +86,7 @@ class StageChooser:
     @staticmethod
     def _is_due(verdict: _Verdict, waits: Waits) -> bool:
         if waits.occasion is Occasion.EARLY:
-            # A gain of bfloat16 is never so large that it could not wait for more steps.
-            return verdict.chosen.timetable is not None and verdict.gain >= _CLEAR_GAIN
+            return verdict.chosen.speedup >= _CLEAR_GAIN * verdict.best_of_all_reduce
         return verdict.chosen.method != verdict.running.method
 
     def _measurement(self, waits: Waits, job: StageJob, running: Method) -> Measurement:
@@ -116,4 +116,5 @@ class StageChooser:
         if running is Method.BFLOAT16:  # It does not return to exact all-reduce.
             candidates = candidates[1:]
         chosen, predictions = _engine.choose_method(times, candidates)
-        return _Verdict(predictions[0], predictions[chosen])
+        best = max(one.speedup for one in predictions if one.timetable is None)
+        return _Verdict(predictions[0], predictions[chosen], best)

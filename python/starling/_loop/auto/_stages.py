@@ -100,7 +100,7 @@ class AutoStages:
         asked = session.plan.asked
         self.recipe_facts = session.facts
         self.policies = asked.policies
-        self._recipe = asked.method
+        self._recipe = str(asked.method)
         self._device = session.parameters.device
         self._size_of_plan = sum(one.numel() for one in session.parameters.params)
         self._may_offload = options.offload is None

@@ -106,8 +106,10 @@ def _paths(overrides: object) -> set[str]:
 
 def _flattened(overrides: object) -> dict[str, Any]:
     """Returns the values that overrides set by their whole paths, also those within dicts."""
+    if not isinstance(overrides, Mapping):
+        return {}
     found = {}
-    for path, value in overrides.items() if isinstance(overrides, Mapping) else ():
+    for path, value in overrides.items():
         if isinstance(value, Mapping):
             found.update({f"{path}.{inner}": one for inner, one in _flattened(value).items()})
         else:

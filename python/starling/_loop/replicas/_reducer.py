@@ -65,6 +65,7 @@ class GradientReducer:
         self._pass: _Pass | None = None
         self._unused: set[int] = set()  # in the last pass
         self._has_repeated_gradients = False
+        self._was_link_behind = False  # at the end of the last pass
         self._overlaps = True
         self._is_local_until_update = False
         self._failure: RunError | None = None
@@ -159,9 +160,10 @@ class GradientReducer:
             self._send_complete_buckets(current)
 
     def _may_decide(self, current: _Pass) -> bool:
-        """The pass goes on until the statuses arrive, but NCCL needs a fixed order of calls."""
+        """The pass goes on until the statuses arrive, unless the link sets the pace."""
         assert self._group is not None
-        if current.is_common is not None or self._group.comm.orders_streams:
+        needs_fixed_order = self._group.comm.orders_streams
+        if current.is_common is not None or needs_fixed_order or self._was_link_behind:
             return True
         return self._group.status.has_arrived(current.announcement)
 
@@ -239,6 +241,7 @@ class GradientReducer:
         if current.first_bucket is None:
             current.first_bucket = last_gradient
         self._send_complete_buckets(current)
+        self._was_link_behind = not self._have_ended(current.in_flight[:-1])
         self._receive(current.in_flight)
         self._meter.add_reduction(current.first_bucket, last_gradient)
         self.has_averaged = True
@@ -246,6 +249,10 @@ class GradientReducer:
         if self.order is None and not self._settings.keeps_order:
             self._agree_on_order([*current.arrivals, *sorted(self._unused)])
         self._settings.after_pass()
+
+    def _have_ended(self, in_flight: list[_InFlight]) -> bool:
+        assert self._group is not None
+        return not in_flight or self._group.comm.has_ended(in_flight[-1].handle)
 
     def _agree_on_order(self, own: list[int]) -> None:
         assert self._group is not None

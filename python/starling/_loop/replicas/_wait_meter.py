@@ -42,6 +42,7 @@ def elapsed_ms(begin: Instant, end: Instant) -> float:
     if isinstance(begin, float):
         assert isinstance(end, float)
         return 1e3 * (end - begin)
+    assert not isinstance(end, float)
     return float(begin.elapsed_time(end))
 
 
