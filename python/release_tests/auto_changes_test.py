@@ -20,7 +20,7 @@ from workers import assert_same, on
 def train_on_link(exchange_steps_at, steps, **settings):
     shorten_windows()
     pretend(exchange_steps_at(0))
-    script = Script(set=settings)
+    script = Script(group="process", set=settings)
     for step in script.steps(10**6):
         pretend(exchange_steps_at(step))
         if step == steps:

@@ -53,6 +53,7 @@ EDITS: dict[str, dict[str, dict[str, str]]] = {
         "python/release_tests/auto_changes_test.py": {
             **_SCHEDULE,
             f"{_ENGINE}._auto_window": f"{_AUTO}._window",
+            "Script(set=settings)": f"Script({_PROCESS}, set=settings)",
         },
         "python/release_tests/auto_timing_test.py": {
             f"{_ENGINE} import _auto_report, _auto_timing, _auto_window": (

@@ -142,7 +142,8 @@ class IntraWorkerGroup:
             self._call(_torch_internals.ALL_GATHER_INTO_TENSOR, rows.view(-1), rows[self.rank])
 
     def _all_gather(self, tensor: torch.Tensor) -> list[torch.Tensor]:
-        if self.device == _HOST and tensor.nbytes <= _SLOT_BYTES:
+        is_small = tensor.numel() * tensor.element_size() <= _SLOT_BYTES
+        if self.device == _HOST and is_small:
             # This takes one hop, where gloo's all-gather goes round a ring.
             copies = tensor.expand(self.count, -1).contiguous()
             table = torch.empty_like(copies)
