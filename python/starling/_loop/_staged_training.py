@@ -120,6 +120,9 @@ class StagedTraining(Training):
     def _is_first(self) -> bool:
         return self._model.trainings[0] is self
 
+    def _steps_differ(self) -> bool:
+        return True  # Any step may change the stage.
+
     def _make_step(self, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> None:
         self.session.check_usable()
         if self.stepper.phase is Phase.AVERAGED:

@@ -27,7 +27,7 @@ from starling._loop.engine._averaging import Averager, AverageRequest
 from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
-from starling._loop.model import _checks, _optimizer_patch, _optimizer_state
+from starling._loop.model import _checks, _cuda_graphs, _optimizer_patch, _optimizer_state
 from starling._loop.model._optimizer_patch import OptimizerPatch, StateDictMethods
 from starling._loop.model._parameters import checksum, ignored, local
 from starling._loop.stepping import _overlap, _steps
@@ -296,12 +296,27 @@ class Training:
             if session.optimizer is not None:
                 _optimizer_patch.update(session.optimizer)
             return None
+        if _cuda_graphs.is_capturing(session.parameters.device):
+            self._check_captured_step()
         session.comm.progress.record_thread()
         if closure is not None:
             with torch.enable_grad():
                 loss = closure()
         self._make_step(scale, found_inf)
         return loss
+
+    def _check_captured_step(self) -> None:
+        facts = self.session.facts
+        has_peers = facts.workers > 1 or facts.is_elastic
+        if has_peers and self._steps_differ():
+            _cuda_graphs.refuse_captured_step()
+        if not facts.replicated:
+            _cuda_graphs.warn_of_captured_step()
+
+    def _steps_differ(self) -> bool:
+        """Whether the host is known to decide what a step exchanges."""
+        facts = self.session.facts
+        return facts.is_elastic or self.stepper.timetable is not None or facts.every_steps > 1
 
     def _make_step(self, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> None:
         _load_planner.forget_filled()

@@ -19,7 +19,7 @@ from starling._comm._worker_mesh import ranks_of
 from starling._errors import ConfigError, RunError
 from starling._gpu import _device
 from starling._gpu._pieces import pieces, zeros
-from starling._loop.model import _flat_buffers
+from starling._loop.model import _cuda_graphs, _flat_buffers
 from starling._loop.model._bytes import copy_changes
 from starling._torch_internals import IGNORED_BY_DDP, buffers_of, is_fsdp1, uncompiled, version
 
@@ -376,6 +376,7 @@ class Parameters:
                     self._x_views[index] = parameter.data  # Other tensors refer to this storage.
                 else:
                     moving.append((self.names[index], parameter))
+        _cuda_graphs.check_weights_may_move(self.model, (parameter for _, parameter in moving))
         self._bindings = list(zip(self.names, self.params, self._x_views, strict=True))
         relocation = _flat_buffers.Relocation(moving)
         self.read()
