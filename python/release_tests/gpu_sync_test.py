@@ -5,11 +5,13 @@ import functools
 import io
 import json
 import pathlib
+import re
+import sys
 import unittest
 import warnings
 from unittest import mock
 
-import gpus  # noqa: F401
+import gpus
 
 # isort: split
 import apis
@@ -61,6 +63,24 @@ def limit_memory(free_bytes):
     torch.cuda.set_per_process_memory_fraction((torch.cuda.memory_reserved() + free_bytes) / total)
 
 
+def allocate(size_bytes):
+    return torch.empty(size_bytes, dtype=torch.uint8, device="cuda")
+
+
+@contextlib.contextmanager
+def recording_places():
+    """Yields a list that says for each step whether the state was on the GPU."""
+    places = []
+    place_state = Session.place_state
+
+    def recording(session, has_trained):
+        place_state(session, has_trained)
+        places.append(session.is_state_on_gpu())
+
+    with mock.patch.object(Session, "place_state", recording):
+        yield places
+
+
 def site(folder, dtype=torch.float32, during=lambda step: None, **options):
     """Returns where the state was after each step, the own weights and the average."""
     _compressors._SLAB = 4096
@@ -70,14 +90,7 @@ def site(folder, dtype=torch.float32, during=lambda step: None, **options):
         ragged_net(dtype), method="auto", site=folder, set=settings, **options
     )
     optimizer = apis.adamw(model)
-    places = []
-    place_state = Session.place_state
-
-    def recording(session, has_trained):
-        place_state(session, has_trained)
-        places.append(session.is_state_on_gpu())
-
-    with mock.patch.object(Session, "place_state", recording), warnings.catch_warnings():
+    with recording_places() as places, warnings.catch_warnings():
         warnings.filterwarnings("error", ".*models differ")
         for step in model.steps(2 * STEPS):
             during(step)
@@ -112,17 +125,51 @@ class PlacementTest(unittest.TestCase):
     def test_the_state_leaves_a_gpu_that_has_no_room_or_loses_it(self):
         def has_no_room(step):
             if step == 2:
-                limit_memory(0)
+                limit_memory(20 * _MEGABYTE)
+                allocate(20 * _MEGABYTE)
 
         def grows(step):
             if step == STEPS:
                 limit_memory(20 * _MEGABYTE)
-                torch.empty(20 * _MEGABYTE, dtype=torch.uint8, device="cuda")
+                allocate(20 * _MEGABYTE)
 
         never, for_a_while = two_sites({"during": has_no_room}, {"during": grows})
         self.assertFalse(any(never[0]))
         self.assertEqual(for_a_while[0][STEPS - 1 : STEPS + 2], [True, True, False])
         workers.assert_same(never[2], for_a_while[2], 0)
+
+    def test_cached_blocks_of_earlier_batches_leave_the_state_on_the_gpu(self):
+        def lengths_vary(step):
+            allocate([12, 14, 12, 18, 24, 12, 56, 30][step % 8] * _MEGABYTE)
+            if step == 7:
+                gpus.set_capacity(torch.cuda.memory_reserved())
+
+        found, _ = two_sites({"during": lengths_vary}, {"offload": True})
+        self.assertEqual(found[0], 3 * [False] + (2 * STEPS - 3) * [True])
+
+    def test_every_rank_reports_its_moves(self):
+        def rank_1_grows(step):
+            if step == 0:
+                sys.stderr = open(f"rank{dist.get_rank()}.txt", "w")  # noqa: SIM115
+            if step == STEPS and dist.get_rank() == 1:
+                limit_memory(40 * _MEGABYTE)
+                allocate(40 * _MEGABYTE)
+            if step == 2 * STEPS - 1:
+                said = pathlib.Path(sys.stderr.name).read_text()
+                moves = re.findall(r"rank (.) has moved .* MB to (the GPU|host memory)", said)
+                expected = [[("0", "the GPU")], [("1", "the GPU"), ("1", "host memory")]]
+                self.assertEqual(moves, expected[dist.get_rank()])
+
+        found, other = two_sites({"during": rank_1_grows}, {"offload": True}, processes=2)
+        workers.assert_same(found[2], other[2], 0)
+
+    def test_the_state_stays_on_the_host_under_an_allocator_without_statistics(self):
+        def has_other_allocator(step):
+            if step == 0:
+                torch.cuda.get_allocator_backend = lambda: "cudaMallocAsync"
+
+        found, _ = two_sites({"during": has_other_allocator}, {"offload": True})
+        self.assertFalse(any(found[0]))
 
     def test_a_failed_allocation_moves_the_state_or_keeps_it_on_the_host(self):
         def script_fails(step):
@@ -157,6 +204,55 @@ class PlacementTest(unittest.TestCase):
 
         with self.assertRaisesRegex(AssertionError, "models differ"):
             two_sites({"during": corrupts}, {"offload": True})
+
+
+def site_that_saves(folder, saves, **options):
+    """Returns where the state was at the end, and the averages after the save and at the end."""
+    pretend(exchange_steps=0.1)
+    settings = {"mixing.every_steps": 2, "min_workers": 2}
+    model = starling.DataParallel(ragged_net(), method="auto", site=folder, set=settings, **options)
+    optimizer = apis.adamw(model)
+    with recording_places() as places:
+        for step in model.steps(STEPS + 4):
+            workers.loss(model, step, model.worker).backward()
+            optimizer.step()
+            optimizer.zero_grad()
+            if saves and step == STEPS - 1:
+                save_alone_beside_full_caches(optimizer)
+            if step == STEPS - 1:
+                with model.averaged():
+                    evaluated = workers.flat(model).cpu()
+    model.average()
+    return places[-1], torch.stack([evaluated, workers.flat(model).cpu()])
+
+
+def save_alone_beside_full_caches(optimizer):
+    allocate(20 * _MEGABYTE)
+    gpus.set_capacity(torch.cuda.memory_reserved())
+    if dist.get_rank() == 0:
+        site_jobs.until(lambda: site_jobs.is_said("rank 1 waits"))
+        optimizer.state_dict()
+    barrier = dist.barrier(async_op=True)
+    site_jobs.say("rank 1 waits")
+    barrier.wait()
+    torch.cuda.synchronize()
+    gpus.set_capacity(1024 * _MEGABYTE)
+
+
+class LoneSaveTest(unittest.TestCase):
+    def test_rank_0_saves_while_the_other_waits_in_a_barrier_and_the_state_returns(self):
+        def train(saves, **options):
+            with site_jobs.sites(2) as sites:
+                first = functools.partial(site_that_saves, sites.folder(0), saves, **options)
+                sites.start("0", 2, first)
+                sites.start("1", 1, functools.partial(site_that_saves, sites.folder(1), False))
+                return sites.results("0")
+
+        expected = train(saves=False)[0][1]
+        for options in {}, {"offload": False}:
+            for is_on_gpu, average in train(saves=True, **options):
+                self.assertTrue(is_on_gpu)
+                workers.assert_same(average, expected, 0)
 
 
 class DoctorTest(unittest.TestCase):

@@ -16,6 +16,7 @@ import workers  # noqa: E402
 
 workers.use_gpus()
 counts, report_lost_peers = referee.counts, referee.report_lost_peers
+set_capacity = referee.set_capacity
 
 
 def torchrun(processes: int, *script: Any, folder: str) -> "subprocess.CompletedProcess[str]":

@@ -78,6 +78,7 @@ int64_t RefereeUse(void* stream, const char* data, size_t bytes, bool writes) {
   if (!gpu.Holds(data)) Refuse("a tensor on the GPU lies in host memory");
   return gpu.Races({data, bytes, writes}) ? -1 : static_cast<int64_t>(gpu.OffsetOf(data));
 }
+void RefereeSetCapacity(size_t bytes) { Gpu::Get().SetCapacity(bytes); }
 int64_t RefereeHostWaits() { return host_waits; }
 int64_t RefereeNcclKernels() { return Gpu::Get().launched(); }
 
@@ -118,14 +119,18 @@ int cudaGetDriverEntryPointByVersion(const char* /*name*/, int (**function)(), u
 }
 
 int cudaMemGetInfo(size_t* available, size_t* total) {
-  *available = kMemoryBytes;
-  return Answer(total, kMemoryBytes);
+  *available = Gpu::Get().FreeBytes();
+  return Answer(total, Gpu::Get().capacity());
 }
 int cudaMalloc(void** data, size_t bytes) {
   *data = Gpu::Get().Allocate(bytes);
   return *data == nullptr ? kOutOfMemory : 0;
 }
-int cudaFree(void* /*data*/) { return Synchronize(Gpu::Get().launched()); }
+int cudaFree(const char* data) {
+  Synchronize(Gpu::Get().launched());
+  Gpu::Get().Free(data);
+  return 0;
+}
 int cudaHostAlloc(void** data, size_t bytes, unsigned /*flags*/) {
   Synchronize(Gpu::Get().launched());  // Pinning memory may wait for the whole GPU.
   if (posix_memalign(data, 4096, bytes) != 0) return kOutOfMemory;

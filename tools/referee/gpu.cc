@@ -60,8 +60,24 @@ Gpu& Gpu::Get() {
 
 char* Gpu::Allocate(size_t bytes) {
   constexpr size_t kPage = 4096;
-  const size_t offset = used_.fetch_add((bytes / kPage + 1) * kPage);
-  return offset + bytes < kMemoryBytes ? addresses_ + offset : nullptr;
+  const std::lock_guard<std::mutex> lock(memory_mutex_);
+  if (allocated_ + bytes > capacity_ || next_offset_ + bytes >= kMemoryBytes) return nullptr;
+  char* const data = addresses_ + next_offset_;
+  next_offset_ += (bytes / kPage + 1) * kPage;
+  allocated_ += bytes;
+  block_sizes_[data] = bytes;
+  return data;
+}
+
+void Gpu::Free(const char* data) {
+  const std::lock_guard<std::mutex> lock(memory_mutex_);
+  allocated_ -= block_sizes_[data];
+  block_sizes_.erase(data);
+}
+
+size_t Gpu::FreeBytes() {
+  const std::lock_guard<std::mutex> lock(memory_mutex_);
+  return capacity_ - std::min<size_t>(capacity_, allocated_);
 }
 
 bool Gpu::Holds(const void* data) const {

@@ -52,7 +52,11 @@ class Gpu {
   static Gpu& Get();
 
   // The host faults on these addresses. The values lie in `file`, at the same offsets.
-  char* Allocate(size_t bytes);
+  char* Allocate(size_t bytes);  // nullptr if the capacity has no room
+  void Free(const char* data);
+  void SetCapacity(size_t bytes) { capacity_ = bytes; }
+  size_t capacity() const { return capacity_; }
+  size_t FreeBytes();
   bool Holds(const void* data) const;
   size_t OffsetOf(const void* data) const { return static_cast<const char*>(data) - addresses_; }
   char* Values(const void* data) const;  // Host addresses stay as they are.
@@ -76,7 +80,11 @@ class Gpu {
   const SharedFile file_;
   char* const values_;
   char* const addresses_;
-  std::atomic<size_t> used_{0};
+  std::atomic<size_t> capacity_{kMemoryBytes};
+  std::mutex memory_mutex_;
+  size_t next_offset_ = 0;  // No address is used twice.
+  size_t allocated_ = 0;
+  std::map<const char*, size_t> block_sizes_;
   std::atomic<int64_t> launched_{0}, ended_{0};
   std::mutex mutex_;
   std::condition_variable changed_;

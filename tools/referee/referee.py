@@ -64,6 +64,11 @@ def counts() -> collections.Counter[str]:
     return _kernels.counts + collections.Counter(native)
 
 
+def set_capacity(size_bytes: int) -> None:
+    """Gives this process's GPU less memory than its 64 GiB."""
+    _runtime.RefereeSetCapacity(ctypes.c_size_t(size_bytes))
+
+
 def report_lost_peers() -> None:
     """Lets NCCL report a dead peer as an error, as it can over sockets but not over NVLink."""
     _runtime.RefereeReportLostPeers()

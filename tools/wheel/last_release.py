@@ -26,6 +26,8 @@ LEFT_OUT: dict[str, list[str]] = {
     RELEASE: [
         # It constructs the private Job, whose fields are two records now.
         "auto_timing_test.py:test_it_names_what_limits_the_speedup",
+        # It expects cached blocks to count as used memory.
+        "gpu_sync_test.py:test_the_state_leaves_a_gpu_that_has_no_room_or_loses_it",
     ],
     "49ad9885": [
         # It expects evaluations to repeat the outer model.

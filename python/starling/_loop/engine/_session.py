@@ -89,7 +89,7 @@ class Session:
 
         self.mesh.check_agreement(plan)
         self.mixes_sgd_with_others = self._compare_optimizers()
-        self._placement = StatePlacement(device)
+        self._placement = StatePlacement(device, self.mesh.rank)
         _share_cores(self.mesh.processes_on_node)
         membership_class = ElasticMembership if self.facts.is_elastic else FixedMembership
         self.membership: Membership = membership_class(self.mesh, options, self.plan)
@@ -334,6 +334,15 @@ class Session:
         if self.plan.moves_state:
             with self.abort_on_error():
                 self._placement.before_update(self, has_trained, self.engine.mixes())
+        elif self._has_drained_to_host() and self.engine.mixes():
+            with self.abort_on_error():
+                self.move_state(to_gpu=True)
+
+    def _has_drained_to_host(self) -> bool:
+        """Whether a checkpoint has left a state on the host that belongs on the GPU."""
+        if self._lanes is None or self.facts.offloads or not self.plan.may_move_state:
+            return False
+        return not self.is_state_on_gpu()
 
     def outer_state_size(self) -> StateSize:
         item_size = torch.finfo(self.parameters.dtype).bits // 8

@@ -13,8 +13,9 @@ import torch
 from starling import _torch_internals
 from starling._gpu import _compressors
 
-# The optimizer's state exists from the second step on, and the third shows what caching adds.
+# The optimizer's state exists from the second step on, and the third begins as all later ones do.
 _STEPS_UNTIL_PEAK = 3
+_FRAGMENTATION = 1.1  # the memory that the allocator needs for each byte of tensors
 _WORKSPACE_VECTORS = 5  # the temporaries of a slab, in vectors of its size
 _SCRATCH_SHARE = 1 / 8  # of a vector
 
@@ -64,16 +65,33 @@ def _usable_bytes(device: torch.device) -> int:
     return min(free + torch.cuda.memory_reserved(device), allowed)
 
 
+def _peak_bytes(device: torch.device) -> int:
+    """Leaves out cached blocks, which torch releases when it needs room."""
+    return int(_FRAGMENTATION * torch.cuda.max_memory_allocated(device))
+
+
+def _has_statistics() -> bool:
+    """Only torch's own allocator reports both its peak and its failures."""
+    return torch.cuda.get_allocator_backend() == "native"
+
+
+def _size_text(size_bytes: int) -> str:
+    return f"{max(0, size_bytes) / 1e6:,.1f} MB"
+
+
 def has_room_on_gpu(size: StateSize, device: torch.device) -> bool:
     """Whether a state takes at most half of what the job's peak so far leaves free."""
-    return size.gpu_bytes() <= (_usable_bytes(device) - torch.cuda.max_memory_reserved(device)) / 2
+    if not _has_statistics():
+        return False
+    return size.gpu_bytes() <= (_usable_bytes(device) - _peak_bytes(device)) / 2
 
 
 class StatePlacement:
     """Watches the peak of one GPU's memory, and takes at most half of what that leaves free."""
 
-    def __init__(self, device: torch.device) -> None:
+    def __init__(self, device: torch.device, rank: int) -> None:
         self._device = device
+        self._rank = rank
         self._trained_steps = 0
         self._peak = 0  # The script may reset torch's own.
         self._is_decided = False
@@ -86,15 +104,15 @@ class StatePlacement:
         if self.is_on_gpu and not (self._has_failed or self._is_allocating):
             # A warning might raise, inside torch's allocator.
             print(
-                'starling: the GPU is out of memory, and method="auto" keeps its outer state '
-                "there. If the script cannot go on, pass offload=True",
+                'starling: an allocation has failed on the GPU, where method="auto" keeps its '
+                "outer state until the next turn. If the script cannot go on, pass offload=True",
                 file=sys.stderr,
                 flush=True,
             )
             self._has_failed = True
 
     def _free_at_peak(self) -> int:
-        self._peak = max(self._peak, torch.cuda.max_memory_reserved(self._device))
+        self._peak = max(self._peak, _peak_bytes(self._device))
         return _usable_bytes(self._device) - self._peak
 
     def before_update(self, state: MovableState, has_trained: bool, mixes: bool) -> None:
@@ -104,18 +122,38 @@ class StatePlacement:
             return
         if self._is_decided and not self.is_on_gpu:
             return
+        if not _has_statistics():
+            self._is_decided = True
+            return
         size = state.outer_state_size()
         needed = size.gpu_bytes()
+        free = self._free_at_peak()
+        was_on_gpu = self.is_on_gpu
         if self._is_decided:  # The job's growth has used up half of the reserve, or more.
-            self.is_on_gpu = not self._has_failed and self._free_at_peak() >= needed / 2
+            self.is_on_gpu = not self._has_failed and free >= needed / 2
         else:
             self._is_decided = True
-            self.is_on_gpu = 0 < needed <= self._free_at_peak() / 2
+            self.is_on_gpu = 0 < needed <= free / 2
             _observe_failed_allocations()
         if self.is_on_gpu:
             self.is_on_gpu = self._make_room(state, size.temporary_bytes())
         if not self.is_on_gpu:
             state.move_state(to_gpu=False)
+        if self.is_on_gpu != was_on_gpu:
+            self._report_move(needed, free)
+
+    def _report_move(self, needed: int, free: int) -> None:
+        room = f"the job's peak leaves {_size_text(free)} free"
+        if self.is_on_gpu:
+            move = f"to the GPU, where {room}"
+        else:
+            cause = "an allocation has failed" if self._has_failed else f"{room} on the GPU"
+            move = f"to host memory for good, because {cause}. Its turns take longer there"
+        print(
+            f"starling: rank {self._rank} has moved its outer state of {_size_text(needed)} {move}",
+            file=sys.stderr,
+            flush=True,
+        )
 
     def _make_room(self, state: MovableState, temporary_bytes: int) -> bool:
         """Returns whether the state is on the GPU, and torch has cached the turn's temporaries."""
@@ -125,6 +163,7 @@ class StatePlacement:
                 state.move_state(to_gpu=True)
             torch.empty(temporary_bytes, dtype=torch.uint8, device=self._device)
         except torch.cuda.OutOfMemoryError:
+            self._has_failed = True
             return False
         finally:
             self._is_allocating = False

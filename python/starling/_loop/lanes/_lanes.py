@@ -60,6 +60,7 @@ class LocalLane:
         self.plan = lane
         self._count = count
         self._worker = process_plan.worker
+        self._may_move_state = process_plan.may_move_state
         size = lane.facts.bucket_ends[-1]
         parameters = process_plan.parameters
         # With offload the engine only copies x, so x can stay on the host too.
@@ -90,6 +91,16 @@ class LocalLane:
 
     def mark_pulled(self) -> None:
         self.changed = range(0)
+
+    def drain(self) -> None:
+        """Completes the exchange in flight, on the host if the state can move there.
+
+        A kernel may have to wait for the script's barrier, as does an allocation that releases
+        cached blocks. The next turn moves the state back.
+        """
+        if self._may_move_state and (control := self.engine.stream_control()):
+            control.move_state(False)
+        self.engine.quiesce()
 
     def connect(
         self,
@@ -425,7 +436,7 @@ class Lanes:
         def drain(intra_group: IntraWorkerGroup) -> None:
             with self.executor.lock:
                 for lane in self.local:
-                    lane.engine.quiesce()
+                    lane.drain()
                 self.pull_state(intra_group)
 
         assert self._pending_step is not None

@@ -211,10 +211,16 @@ class Plan:
         return facts.is_elastic and facts.scales_inner_lr and facts.compressor == "one_bit"
 
     @property
+    def may_move_state(self) -> bool:
+        """Whether the engine can move its outer state between the host and a GPU."""
+        can_move = self.facts.keeps_local_steps and self._sites_place_state_freely
+        return can_move and self.parameters.device.type == "cuda"
+
+    @property
     def moves_state(self) -> bool:
         """Whether method="auto" decides between the host and the GPU."""
         is_open = self.asked.policies.places_outer_state and self._options.offload is None
-        return is_open and self.parameters.device.type == "cuda" and self._sites_place_state_freely
+        return is_open and self.may_move_state
 
     def adopt_saved_method(self, saved: str) -> bool:
         """Raises unless state of the method `saved` fits, and returns whether the plan has changed.
