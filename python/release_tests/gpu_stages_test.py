@@ -12,6 +12,7 @@ import torch
 import torch.distributed as dist
 from apis import APIS, told
 from fake_times import pretend, pretend_waits
+from full_gpus import save_alone_beside_full_caches
 from staged_jobs import (
     CHANGE,
     count_models,
@@ -94,6 +95,24 @@ class ChangeTest(unittest.TestCase):
                 resumed = load(started(api, **replaying()), checkpoints[step - 1])
                 assert_same(train(*resumed[:2], range(step, STEPS)), loop.model, 0)
                 resumed.api.close()
+
+    @on(4)
+    def test_rank_0_saves_alone_beside_full_caches(self):
+        def saves_at_times(step):
+            torch.cuda.synchronize()
+            if step in (14, 15, 18):
+                save_alone_beside_full_caches(loop.optimizer, f"barrier {width} {step}")
+
+        on_nodes_of(2)
+        pretend_waits(10)
+        pretend(exchange_steps=1)
+        for width in 40, 1500:  # The temporaries come from either of torch's pools.
+            loop = started("DataParallel", wide_net(width=width))
+            train(*loop[:2], range(20), saves_at_times)
+            self.assertEqual(recipes_of(loop)[-1], "methods/slow_link")
+            self.assertEqual(count_models(loop.model), 2)
+            loop.api.close()
+            torch.cuda.empty_cache()
 
     @on(4)
     def test_the_outer_state_goes_to_the_host_if_any_gpu_lacks_room(self):

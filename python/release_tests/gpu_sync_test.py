@@ -21,6 +21,7 @@ import torch
 import torch.distributed as dist
 import workers
 from fake_times import pretend
+from full_gpus import MEGABYTE, allocate, save_alone_beside_full_caches
 from starling._cli import _gpu_doctor
 from starling._gpu import _compressors, _device
 from starling._loop.engine._session import Session
@@ -28,7 +29,6 @@ from sync_counts import Setup, count, tiny_llama
 from torch import nn
 
 STEPS = 14
-_MEGABYTE = 1 << 20
 
 
 class CountsTest(unittest.TestCase):
@@ -61,10 +61,6 @@ def ragged_net(dtype=torch.float32):
 def limit_memory(free_bytes):
     total = torch.cuda.mem_get_info()[1]
     torch.cuda.set_per_process_memory_fraction((torch.cuda.memory_reserved() + free_bytes) / total)
-
-
-def allocate(size_bytes):
-    return torch.empty(size_bytes, dtype=torch.uint8, device="cuda")
 
 
 @contextlib.contextmanager
@@ -125,13 +121,13 @@ class PlacementTest(unittest.TestCase):
     def test_the_state_leaves_a_gpu_that_has_no_room_or_loses_it(self):
         def has_no_room(step):
             if step == 2:
-                limit_memory(20 * _MEGABYTE)
-                allocate(20 * _MEGABYTE)
+                limit_memory(20 * MEGABYTE)
+                allocate(20 * MEGABYTE)
 
         def grows(step):
             if step == STEPS:
-                limit_memory(20 * _MEGABYTE)
-                allocate(20 * _MEGABYTE)
+                limit_memory(20 * MEGABYTE)
+                allocate(20 * MEGABYTE)
 
         never, for_a_while = two_sites({"during": has_no_room}, {"during": grows})
         self.assertFalse(any(never[0]))
@@ -140,7 +136,7 @@ class PlacementTest(unittest.TestCase):
 
     def test_cached_blocks_of_earlier_batches_leave_the_state_on_the_gpu(self):
         def lengths_vary(step):
-            allocate([12, 14, 12, 18, 24, 12, 56, 30][step % 8] * _MEGABYTE)
+            allocate([12, 14, 12, 18, 24, 12, 56, 30][step % 8] * MEGABYTE)
             if step == 7:
                 gpus.set_capacity(torch.cuda.memory_reserved())
 
@@ -152,8 +148,8 @@ class PlacementTest(unittest.TestCase):
             if step == 0:
                 sys.stderr = open(f"rank{dist.get_rank()}.txt", "w")  # noqa: SIM115
             if step == STEPS and dist.get_rank() == 1:
-                limit_memory(40 * _MEGABYTE)
-                allocate(40 * _MEGABYTE)
+                limit_memory(40 * MEGABYTE)
+                allocate(40 * MEGABYTE)
             if step == 2 * STEPS - 1:
                 said = pathlib.Path(sys.stderr.name).read_text()
                 moves = re.findall(r"rank (.) has moved .* MB to (the GPU|host memory)", said)
@@ -218,25 +214,12 @@ def site_that_saves(folder, saves, **options):
             optimizer.step()
             optimizer.zero_grad()
             if saves and step == STEPS - 1:
-                save_alone_beside_full_caches(optimizer)
+                save_alone_beside_full_caches(optimizer, "barrier")
             if step == STEPS - 1:
                 with model.averaged():
                     evaluated = workers.flat(model).cpu()
     model.average()
     return places[-1], torch.stack([evaluated, workers.flat(model).cpu()])
-
-
-def save_alone_beside_full_caches(optimizer):
-    allocate(20 * _MEGABYTE)
-    gpus.set_capacity(torch.cuda.memory_reserved())
-    if dist.get_rank() == 0:
-        site_jobs.until(lambda: site_jobs.is_said("rank 1 waits"))
-        optimizer.state_dict()
-    barrier = dist.barrier(async_op=True)
-    site_jobs.say("rank 1 waits")
-    barrier.wait()
-    torch.cuda.synchronize()
-    gpus.set_capacity(1024 * _MEGABYTE)
 
 
 class LoneSaveTest(unittest.TestCase):

@@ -191,7 +191,14 @@ class Session:
         with self.abort_on_error():
             if self.exchange_layout.lanes:
                 self._lanes = Lanes(self.mesh, self.plan, self.exchange_layout, self._has_gloo())
+                self._reserve_for_drain(self._lanes)
             self.membership.open(self.exchange_layout, self._lanes)
+
+    def _reserve_for_drain(self, lanes: Lanes) -> None:
+        """A script that saves alone under all-reduce must be able to do so after the change."""
+        is_on_gpu = self.parameters.device.type == "cuda" and not self.facts.offloads
+        if self.options.is_node_stage and is_on_gpu:
+            lanes.reserve_for_drain(self.outer_state_size().workspace_bytes())
 
     def _close_lanes(self, wait: bool) -> None:
         lanes = self._lanes

@@ -28,9 +28,12 @@ class StateSize(NamedTuple):
     is_narrow: bool  # The momentum and the residual have bfloat16.
     has_lanes: bool  # A turn then needs a copy of the weights.
 
+    def workspace_bytes(self) -> int:
+        """Of encoding and decoding."""
+        return self.item_size * _WORKSPACE_VECTORS * min(self.elements, _compressors.wide_slab())
+
     def temporary_bytes(self) -> int:
-        slabs = _WORKSPACE_VECTORS * min(self.elements, _compressors.wide_slab())
-        return self.item_size * (slabs + self.has_lanes * self.elements)
+        return self.workspace_bytes() + self.item_size * self.has_lanes * self.elements
 
     def gpu_bytes(self) -> int:
         """Includes the temporaries."""

@@ -432,6 +432,10 @@ class Lanes:
             self._pending_step.end()
         return [value for _, values in by_process for value in values]
 
+    def reserve_for_drain(self, size_bytes: int) -> None:
+        if self._pending_step is not None:
+            self._pending_step.reserve_workspace(size_bytes)
+
     def leave_in_flight(self) -> None:
         def drain(intra_group: IntraWorkerGroup) -> None:
             with self.executor.lock:

@@ -4,6 +4,7 @@ Those processes may be blocked in a barrier of the script by then, so a backgrou
 them drains the exchange on request.
 """
 
+import contextlib
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
@@ -16,6 +17,8 @@ from starling._gpu import _device
 from starling._loop.lanes._executor import DaemonExecutor
 
 _POLL_SECONDS = 0.1
+# torch's allocator serves tensors of up to 1 MiB from a pool of their own.
+_SMALL_BLOCKS = 8 * [1 << 20]
 
 
 class PendingOuterStep:
@@ -35,6 +38,25 @@ class PendingOuterStep:
         self._outer_step = 0
         self._wake = threading.Event()
         self._draining: Future[None] | None = None
+        self._workspace_sizes: list[int] = []
+        self._workspace: list[torch.Tensor] = []
+
+    def reserve_workspace(self, size_bytes: int) -> None:
+        """Keeps GPU memory for a drain's temporaries from now on.
+
+        The drain's stream cannot use the blocks that the script's stream has cached, and releasing
+        those waits for the script's barrier.
+        """
+        self._workspace_sizes = [size_bytes, *_SMALL_BLOCKS]
+
+    def _hold_workspace(self) -> None:
+        if self._workspace or not self._workspace_sizes:
+            return
+        with _device.on_stream(self._stream), contextlib.suppress(torch.cuda.OutOfMemoryError):
+            self._workspace = [
+                torch.empty(size, dtype=torch.uint8, device=self._device)
+                for size in self._workspace_sizes
+            ]
 
     def __bool__(self) -> bool:
         return self._draining is not None
@@ -43,6 +65,7 @@ class PendingOuterStep:
         """Starts to watch for requests. All ranks run `drain` if any requests it before `end`."""
         self._outer_step += 1
         self._wake.clear()
+        self._hold_workspace()
         script_stream = _device.stream(self._device)
         if self._stream is not None and script_stream is not None:
             self._stream.wait_stream(script_stream)
@@ -55,6 +78,7 @@ class PendingOuterStep:
                 if is_last_check:
                     return
                 is_last_check = self._wake.wait(_POLL_SECONDS)
+            self._workspace = []
             # The script's stream may be blocked by its barrier.
             with _device.on_stream(self._stream):
                 drain(self._intra_group)
@@ -84,4 +108,5 @@ class PendingOuterStep:
         self._draining = None
         self._wake.set()
         self._thread.close()
+        self._workspace = []
         self._intra_group.close(wait)
