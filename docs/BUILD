@@ -64,7 +64,14 @@ filegroup(
 # The pages whose scripts and commands are run, besides those of :examples.
 filegroup(
     name = "guides",
-    srcs = ["compression.md", "data_parallel.md", "frameworks.md", "local_sgd.md", "paper_experiments.md"],
+    srcs = [
+        "auto_clusters.md",
+        "compression.md",
+        "data_parallel.md",
+        "frameworks.md",
+        "local_sgd.md",
+        "paper_experiments.md",
+    ],
     visibility = ["//python/release_tests:__pkg__"],
 )
 

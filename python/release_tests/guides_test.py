@@ -18,13 +18,15 @@ import torch.distributed as dist
 from fake_times import pretend
 from guide_pages import DOCS, commands, fenced, patched, starling, with_fixed_choice
 
-GUIDES = "quickstart ddp_to_diloco across_sites two_labs frameworks paper_experiments".split()
+GUIDES = (
+    "quickstart ddp_to_diloco auto_clusters across_sites two_labs frameworks paper_experiments"
+).split()
 
 
-def torchrun(script):
-    """Returns what rank 0 of two prints."""
+def torchrun(script, processes=2):
+    """Returns what rank 0 prints."""
     pathlib.Path("train.py").write_text(script)
-    return forked_job.run(2, "train.py")
+    return forked_job.run(processes, "train.py")
 
 
 def numbers(text):
@@ -49,6 +51,7 @@ class GuidesTest(unittest.TestCase):
             text = (DOCS / f"{guide}.md").read_text()
             named |= set(re.findall(r"[\w.]+\.(?:py|textproto|sbatch)\b", text))
         self.assertIn("train.sbatch", named)
+        named.remove("cluster.textproto")  # profile() writes it.
         self.assertLessEqual(named, set(os.listdir("examples")))
 
     def test_the_scripts_of_the_quickstart(self):
@@ -120,6 +123,24 @@ class GuidesTest(unittest.TestCase):
         self.assertFalse(os.path.exists("model.pt"))  # The Slurm script requeues by this.
         torchrun(script)
         torch.testing.assert_close(torch.load("model.pt"), undisturbed, rtol=0, atol=0)
+
+    def test_the_guide_to_a_cluster(self):
+        page = "auto_clusters.md"
+        starling("examples", ".")
+        script = patched(pathlib.Path("train.py").read_text(), "-STEPS = 320\n+STEPS = 32")
+        ddp = numbers(torchrun(script))[-1]
+        auto, profile, accum_adam = fenced(page, "diff")
+        script = patched(script, auto)
+        self.assertEqual(numbers(torchrun(script))[-1], ddp)
+
+        script = patched(script, profile)
+        torchrun(script)
+        advise, predict = commands(page, "starling advise|starling predict")
+        self.assertIn('method="auto"', starling(*advise[1:]))
+        self.assertIn("one_peer_exp", starling(*predict[1:]))
+
+        script = patched(script, accum_adam).replace("set={", 'set={"workers_per_node": 2, ')
+        self.assertLess(numbers(torchrun(script, 4))[-1], 5)  # Guessing has ln 256 = 5.5.
 
     def test_across_sites(self):
         """A site dies after 16 steps. sites_test.py has those that return and join."""
