@@ -19,9 +19,10 @@ except ImportError:
 
 PROTO = 'syntax = "proto3"; package starling; import "core/config/options.proto";\n'
 TREE = {
-    "README.md": "# Tiny\n\n| part of the manual | pages |\n|---|---|\n"
-    "| Start | [Guide](docs/guide.md), [Flags](docs/cli.md), "
-    "[Fields](docs/fields.md), [Python](docs/python_reference.md) |\n",
+    "README.md": "# Tiny\n",
+    "docs/README.md": "# Pages\n\n| part of the manual | pages |\n|---|---|\n"
+    "| Start | [Guide](guide.md), [Flags](cli.md), "
+    "[Fields](fields.md), [Python](python_reference.md) |\n",
     "docs/cli.md": "# Flags\n\n" + reference.MARK,
     "docs/fields.md": "# Fields\n\n" + reference.MARK,
     "docs/python_reference.md": "# Python\n\n" + reference.MARK,

@@ -19,6 +19,7 @@ PACKAGES = {
     "experiments": "Experiments",
     "tests": "Tests",
 }
+CONTENTS = "docs/README.md"  # has the table of pages
 IMAGES = (".svg", ".png", ".jpg")
 # Code comes first, so that `a[i](x)` is not taken for a link.
 CODE_OR_LINK = re.compile(
@@ -101,21 +102,22 @@ def folder_nav(folder: str, pages: list[str]) -> Nav:
 
 
 def navigation(files: dict[str, bytes]) -> Nav:
-    """Returns the README's table of pages as a navigation, followed by the folders' READMEs.
+    """Returns the table of pages as a navigation, followed by the folders' READMEs.
 
     The pages in a folder `docs/NAME` come below `docs/NAME.md`.
     """
     table = re.search(
-        r"^\| part of the manual .*\n.*\n((?:\|.*\n)+)", files["README.md"].decode(), re.MULTILINE
+        r"^\| part of the manual .*\n.*\n((?:\|.*\n)+)", files[CONTENTS].decode(), re.MULTILINE
     )
     if table is None:
-        raise ManualError('README.md has no table headed "part of the manual"')
+        raise ManualError(f'{CONTENTS} has no table headed "part of the manual"')
     pages = sorted(path for path in files if path.endswith(".md"))
-    nav: Nav = [{"Overview": "README.md"}]
-    listed = set()
+    nav: Nav = [{"Overview": "README.md"}, {"All pages": CONTENTS}]
+    listed = {CONTENTS}
     for part, links in re.findall(r"^\| (.*?) \|(.*)", table[1], re.MULTILINE):
         entries: Nav = []
-        for title, page in re.findall(r"\[([^]]+)\]\(([^)#]+)\)", links):
+        for title, link in re.findall(r"\[([^]]+)\]\(([^)#]+)\)", links):
+            page = posixpath.normpath(posixpath.join(posixpath.dirname(CONTENTS), link))
             below = [
                 other
                 for other in pages
@@ -126,7 +128,7 @@ def navigation(files: dict[str, bytes]) -> Nav:
         nav.append({part: entries})
     for page in pages:
         if re.fullmatch(r"docs/\w+\.md", page) and page not in listed:
-            raise ManualError(f"{page} is missing from the table of pages in README.md")
+            raise ManualError(f"{page} is missing from the table of pages in {CONTENTS}")
     readmes = [page for page in pages if page.endswith("/README.md") and page not in listed]
     folders = {title: folder_nav(folder, readmes) for folder, title in PACKAGES.items()}
     nav.append({"Components": [{title: below} for title, below in folders.items() if below]})
