@@ -22,6 +22,11 @@ TARGET = r"(?<![\w:/])//([\w/]*)(?:/\.\.\.|:([\w.]+))?"
 SENT = "bytes_sent_per_worker"  # in a summary
 # The plug-in that docs/plugins.md has its readers write: only the finished example is there.
 UNWRITTEN = re.compile(r"(?<!docs/example/)late_gossip\b")
+# To stay below it, cut what is repeated or no longer true. Do not squeeze sentences.
+MOST_WORDS = 87_000
+MOST_WORDS_OF_README = 800
+# Programs write most of these pages.
+GENERATED = ("cli", "compatibility", "fields", "leaderboard", "python_reference", "reproductions")
 
 
 def find(pattern):
@@ -136,6 +141,12 @@ class DocsTest(unittest.TestCase):
             for link in re.findall(r"\]\(([^):#]+)\)", prose):
                 with self.subTest(page, link=link):
                     self.assertTrue(os.path.exists(os.path.join(ROOT, os.path.dirname(page), link)))
+
+    def test_the_manual_stays_short(self):
+        words = sum(len(read(page).split()) for page in find("docs/*.md")
+                    if pathlib.Path(page).stem not in GENERATED)
+        self.assertLessEqual(words, MOST_WORDS)
+        self.assertLessEqual(len(read("README.md").split()), MOST_WORDS_OF_README)
 
     def test_files_and_folders_exist(self):
         for page in PAGES:
