@@ -10,7 +10,7 @@ import gpus  # noqa: F401
 import starling
 import torch
 from apis import told
-from workers import loss, net, on, train
+from workers import assert_same, loss, net, on, train
 
 
 def capturing():
@@ -25,6 +25,17 @@ def mark_as_graphed(module):
 
     forward.__module__ = torch.cuda.make_graphed_callables.__module__
     module.forward = forward
+
+
+def graph_without_recording(module):
+    """Runs torch's make_graphed_callables, and returns a mock that counts the graphs' replays."""
+    sample = torch.ones(6, 5, dtype=torch.float64, device="cuda")
+    with (
+        mock.patch("torch.cuda.CUDAGraph") as graph_class,
+        mock.patch("torch.cuda.graph"),
+    ):
+        torch.cuda.make_graphed_callables(module, (sample,))
+    return graph_class.return_value.replay
 
 
 def started(module, method, **options):
@@ -57,7 +68,38 @@ class CapturedStepTest(unittest.TestCase):
 
 class GraphedModuleTest(unittest.TestCase):
     @on(2)
-    def test_it_is_refused_before_its_weights_move(self):
+    def test_it_is_refused_in_place_of_its_first_replay_after_the_weights_have_moved(self):
+        for method in "methods/diloco", "auto":
+            module = net()
+            replay = graph_without_recording(module[0])
+            with self.assertRaisesRegex(starling.RunError, "module 0 is a CUDA graph"):
+                started(module, method)
+            replay.assert_not_called()
+
+    @on(2)
+    def test_one_that_is_graphed_in_the_other_mode_trains_until_that_mode_runs(self):
+        for method in "methods/diloco", "auto":
+            module = net().eval()
+            replay = graph_without_recording(module[0])
+            model, _ = started(module.train(), method)
+            assert_same(model, started(net(), method)[0], 0)
+            with self.assertRaisesRegex(starling.RunError, "module 0 is a CUDA graph"):
+                loss(model.eval(), 2)
+            replay.assert_not_called()
+
+    @on(1)
+    def test_one_that_is_graphed_in_both_modes_is_refused_in_both(self):
+        module = net()
+        replays = [graph_without_recording(module[0].train(mode)) for mode in (True, False)]
+        model = starling.DataParallel(module, method="methods/diloco")
+        for mode in True, False:
+            with self.assertRaisesRegex(starling.RunError, "module 0 is a CUDA graph"):
+                loss(model.train(mode), 0)
+        for replay in replays:
+            replay.assert_not_called()
+
+    @on(2)
+    def test_one_whose_replay_cannot_be_found_is_refused_before_its_weights_move(self):
         for method in "methods/diloco", "auto":
             module = net()
             mark_as_graphed(module[0])
