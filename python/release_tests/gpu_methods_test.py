@@ -198,6 +198,7 @@ class ScriptsTest(unittest.TestCase):
         self.assertTrue(report["passed"])
         self.assertRegex(text, r"methods/demo +ok .*\n(.*\n)+Passed")
         self.assertRegex(text, r"diloco with offload=True +16 +8\n")
+        self.assertEqual([one["status"] for one in report["checks"].values()], 8 * ["ok"])
         others = {name[8:] for name, one in report["methods"].items() if one["status"] != "ok"}
         self.assertEqual(
             others, NOT_FOR_A_LOOP | {"cd_adam", "gossip_accum_adam"}

@@ -17,7 +17,7 @@ LAYERS = """
     _loop/model _loop/plan _loop/lanes _loop/engine _loop/replicas _loop/auto
     _loop/checkpoints _loop/profiling _loop/stepping _loop
     _sites _worker_files _frameworks accelerate fabric hf lightning
-    _experiments results runs _cli __main__
+    _experiments results runs _doctor _cli __main__
 """.split()
 INTERNALS = ROOT + "_torch_internals.py"
 ADAPTERS = ["_frameworks", "accelerate", "fabric", "hf", "lightning"]
@@ -28,11 +28,12 @@ LOOP_INTERFACE = [
     "_data_parallel.py",
     "_handle.py",
     "_optimizer.py",
+    "_outer_state_handle.py",
     "_prediction.py",
     "_site_handle.py",
     "_training_mixin.py",
 ]
-HANDLES = {"SiteHandle", "TrainingHandle"}
+HANDLES = {"OuterStateHandle", "SiteHandle", "TrainingHandle"}
 MOST_MEMBERS_OF_HANDLE = 22
 # These private names are Python's own.
 NOT_OF_TORCH = {"_getframe", "_make"}

@@ -1,0 +1,122 @@
+"""GPUs with one defect each. A defect holds in this thread, while its object is entered."""
+
+from collections.abc import Callable
+from typing import Any
+
+import torch
+from torch import Tensor
+from torch.overrides import TorchFunctionMode
+
+_Function = Callable[..., Any]
+_WHOLE_VECTOR = 50_000  # elements; more than any tensor or fragment of the doctor's model has
+
+
+class Defect(TorchFunctionMode):
+    """Lets a subclass replace torch's functions and methods by name."""
+
+    def __torch_function__(
+        self, func: _Function, types: Any, args: Any = (), kwargs: Any = None
+    ) -> Any:
+        replacement = getattr(self, f"on_{getattr(func, '__name__', '')}", None)
+        if replacement is None:
+            return func(*args, **(kwargs or {}))
+        return replacement(func, *args, **(kwargs or {}))
+
+
+class ProductsRoundTowardsZero(Defect):
+    """A float32 product is one unit in the last place too small."""
+
+    def on_mul(self, multiply: _Function, *arguments: Any, **options: Any) -> Any:
+        product = multiply(*arguments, **options)
+        if product.is_cuda and product.dtype == torch.float32 and not product.requires_grad:
+            product.copy_(product.nextafter(torch.zeros_like(product)))
+        return product
+
+
+class Bfloat16IsTruncated(Defect):
+    """A conversion from float32 drops the low bits, where it should round."""
+
+    def on_copy_(self, copy: _Function, target: Tensor, source: Tensor, **options: Any) -> Any:
+        if target.is_cuda and (source.dtype, target.dtype) == (torch.float32, torch.bfloat16):
+            source = (source.view(torch.int32) & -(1 << 16)).view(torch.float32)
+        return copy(target, source, **options)
+
+    def on_mul(self, multiply: _Function, *arguments: Any, out: Tensor | None = None) -> Any:
+        product = multiply(*arguments)
+        return product if out is None else self.on_copy_(torch.Tensor.copy_, out, product)
+
+
+class UploadsAreLost(Defect):
+    """A blocking copy from the host leaves its target as it was."""
+
+    def on_copy_(self, copy: _Function, target: Tensor, source: Tensor, **options: Any) -> Any:
+        is_upload = target.is_cuda and not source.is_cuda and not options
+        return target if is_upload else copy(target, source, **options)
+
+
+class DownloadsOfVectorsFlipABit(Defect):
+    """Only a move of the state copies whole vectors to the host."""
+
+    def on_copy_(self, copy: _Function, target: Tensor, source: Tensor, **options: Any) -> Any:
+        copy(target, source, **options)
+        if source.is_cuda and not target.is_cuda and target.nbytes > 4 * _WHOLE_VECTOR:
+            target.view(torch.uint8)[1001] ^= 1
+        return target
+
+
+class NothingIsPinned(Defect):
+    """Requests for pinned memory get pageable memory."""
+
+    def on_zeros(self, allocate: _Function, *arguments: Any, **options: Any) -> Any:
+        return allocate(*arguments, **{**options, "pin_memory": False})
+
+    on_empty = on_zeros
+
+
+class WaitsMissCopiesBehindAKernel(Defect):
+    """A copy to pinned memory that follows a matrix product ends only before the next upload."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._is_busy = False
+        self._pending: list[Callable[[], Any]] = []
+
+    def on_mm(self, multiply: _Function, *arguments: Any) -> Any:
+        self._is_busy = True
+        return multiply(*arguments)
+
+    def on_copy_(self, copy: _Function, target: Tensor, source: Tensor, **options: Any) -> Any:
+        if not (self._is_busy and source.is_cuda and target.is_pinned()):
+            return copy(target, source, **options)
+        values = source.cpu()
+        self._pending.append(lambda: copy(target, values))
+        return target
+
+    def on_to(self, move: _Function, tensor: Tensor, *arguments: Any, **options: Any) -> Any:
+        if tensor.is_pinned():
+            while self._pending:
+                self._pending.pop(0)()
+        return move(tensor, *arguments, **options)
+
+
+class RoundingIsFloor(Defect):
+    """Rounding to an integer always goes down."""
+
+    def on_round_(self, round_: _Function, tensor: Tensor) -> Any:
+        return tensor.floor_() if tensor.is_cuda else round_(tensor)
+
+
+class SumsAreOneUnitOff(Defect):
+    """torch.add's float32 result is one unit in the last place too small."""
+
+    on_add = ProductsRoundTowardsZero.on_mul
+
+
+class SelectionsAreSwapped(Defect):
+    """torch.where takes the wrong one of two float64 tensors."""
+
+    def on_where(self, where: _Function, condition: Tensor, first: Any, second: Any) -> Any:
+        are_tensors = torch.is_tensor(first) and torch.is_tensor(second)
+        if are_tensors and first.is_cuda and first.dtype == torch.float64:
+            return where(condition, second, first)
+        return where(condition, first, second)
