@@ -64,11 +64,13 @@ class DownloadsOfVectorsFlipABit(Defect):
         return target
 
 
-class NothingIsPinned(Defect):
-    """Requests for pinned memory get pageable memory."""
+class BytesAreNotPinned(Defect):
+    """Requests for pinned bytes get pageable memory."""
 
     def on_zeros(self, allocate: _Function, *arguments: Any, **options: Any) -> Any:
-        return allocate(*arguments, **{**options, "pin_memory": False})
+        if options.get("dtype") == torch.uint8:
+            options["pin_memory"] = False
+        return allocate(*arguments, **options)
 
     on_empty = on_zeros
 

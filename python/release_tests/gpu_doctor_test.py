@@ -126,7 +126,7 @@ class FaultyGpuTest(unittest.TestCase):
 
     @on(1)
     def test_messages_in_pageable_memory(self):
-        with faulty_gpus.NothingIsPinned():
+        with faulty_gpus.BytesAreNotPinned():
             (verdict,) = verdicts("pinned_messages")
         self.assertRegex(verdict, "^failed: .*pinned memory")
 

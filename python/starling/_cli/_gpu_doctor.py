@@ -70,7 +70,7 @@ def _check(report: Report, options: argparse.Namespace, device: torch.device, lo
 
 
 def _predict(report: Report, planned: PlannedJob, device: torch.device, log: Log) -> None:
-    report["planned_job"] = planned._asdict()
+    report["planned_job"] = dict(zip(PlannedJob.__annotations__, planned, strict=True))
     with contextlib.closing(Loopback()) as loopback:
         time_on_gpu = functools.partial(time_synchronization, loopback, device)
         report["predictions"] = predict(planned, time_on_gpu, log)

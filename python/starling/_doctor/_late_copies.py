@@ -37,6 +37,11 @@ def _has_pinned(values: Iterable[object]) -> bool:
     return any(tensor.is_pinned() for tensor in _tensors_in(values))
 
 
+def _has_pinned_message(values: Iterable[object]) -> bool:
+    """Norms and row weights are pinned too, but only messages are bytes."""
+    return _has_pinned(tensor for tensor in _tensors_in(values) if tensor.dtype == torch.uint8)
+
+
 class LateCopies(TorchFunctionMode):
     """Queues a slow kernel before each non-blocking copy of pinned memory in this thread.
 
@@ -46,7 +51,7 @@ class LateCopies(TorchFunctionMode):
     def __init__(self, device: torch.device) -> None:
         super().__init__()
         self._matrix = _slow_matrix(device)
-        self.copies_to_host = 0
+        self.copies_to_host = 0  # These two count only messages.
         self.copies_to_gpu = 0
 
     def __torch_function__(
@@ -58,9 +63,8 @@ class LateCopies(TorchFunctionMode):
     ) -> Any:
         options = kwargs or {}
         if options.get("non_blocking") and _has_pinned(args):
-            # A copy has its target first, and `to` has only its source.
-            writes_pinned = func.__name__ != "to" and _has_pinned(args[:1])
-            self.copies_to_host += writes_pinned
-            self.copies_to_gpu += not writes_pinned
+            first_source = 0 if func.__name__ == "to" else 1  # A copy has its target first.
+            self.copies_to_host += _has_pinned_message(args[:first_source])
+            self.copies_to_gpu += _has_pinned_message(args[first_source:])
             torch.mm(self._matrix, self._matrix)
         return func(*args, **options)

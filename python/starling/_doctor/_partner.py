@@ -4,6 +4,7 @@ import contextlib
 import multiprocessing
 import os
 import pickle
+import signal
 import subprocess
 import sys
 import threading
@@ -129,7 +130,7 @@ class Partner:
 def _exit_with_the_doctor() -> None:
     """A site would wait for the other one forever."""
     os.read(sys.stdin.fileno(), 1)
-    os._exit(1)
+    os.kill(os.getpid(), signal.SIGKILL)
 
 
 def serve() -> None:

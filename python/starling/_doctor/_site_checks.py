@@ -91,7 +91,7 @@ class SiteChecks:
     def __init__(self, loopback: Loopback, device: torch.device) -> None:
         self._loopback = loopback
         self._device = device
-        self._setup = Setup(lanes=dist.get_world_size())
+        self._lanes = dist.get_world_size()
 
     def _run(
         self,
@@ -115,22 +115,22 @@ class SiteChecks:
         return _judge_state(outcomes, 3 * [not offload], success)
 
     def float32_state(self) -> Verdict:
-        return self._outer_steps(self._setup._replace(has_bfloat16_state=False))
+        return self._outer_steps(Setup(self._lanes, has_bfloat16_state=False))
 
     def bfloat16_state(self) -> Verdict:
-        return self._outer_steps(self._setup)
+        return self._outer_steps(Setup(self._lanes))
 
     def bfloat16_weights(self) -> Verdict:
-        return self._outer_steps(self._setup._replace(weight_type=torch.bfloat16))
+        return self._outer_steps(Setup(self._lanes, weight_type=torch.bfloat16))
 
     def offloaded_state(self) -> Verdict:
-        return self._outer_steps(self._setup, offload=True)
+        return self._outer_steps(Setup(self._lanes), offload=True)
 
     def pinned_messages(self) -> Verdict:
         if self._device.type != "cuda":
             return Verdict(SKIPPED, "messages are pinned only under CUDA")
         with LateCopies(self._device) as late:
-            outcomes = self._run(self._setup, offload=False)
+            outcomes = self._run(Setup(self._lanes), offload=False)
         if not (late.copies_to_host and late.copies_to_gpu):
             return Verdict(FAILED, "the messages do not pass through pinned memory")
         copies = late.copies_to_host + late.copies_to_gpu
@@ -146,9 +146,9 @@ class SiteChecks:
                     torch.empty(_MORE_THAN_ANY_GPU, dtype=torch.uint8, device=self._device)
 
         torch.cuda.reset_peak_memory_stats(self._device)  # Earlier checks are not this job's peak.
-        outcomes = self._run(self._setup, offload=None, before_step=fail_an_allocation)
+        outcomes = self._run(Setup(self._lanes), offload=None, before_step=fail_an_allocation)
         success = "the host's bits, after a move to the GPU and back"
         return _judge_state(outcomes, [True, True, False], success)
 
     def compressed_average(self) -> Verdict:
-        return _judge_average(self._run(self._setup, offload=False))
+        return _judge_average(self._run(Setup(self._lanes), offload=False))

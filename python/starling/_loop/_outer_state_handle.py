@@ -3,6 +3,7 @@
 import torch
 
 from starling._loop._handle import TrainingHandle
+from starling._loop.engine._state_placement import StateSize
 from starling._loop.plan import _engine_state
 
 _OUTER_MOMENTUM = "algorithm/outer_momentum"
@@ -18,7 +19,7 @@ class OuterStateHandle(TrainingHandle):
     def gpu_bytes(self, elements: int) -> int:
         """Returns what a state of so many elements would take of a GPU under this plan."""
         size = self._trainings.first.session.outer_state_size()
-        return size._replace(elements=elements).gpu_bytes()
+        return StateSize(elements, *size[1:]).gpu_bytes()
 
     def outer_model(self) -> torch.Tensor:
         """Returns a flat copy on the host, in the model's order. All processes call it."""
