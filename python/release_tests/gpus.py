@@ -16,7 +16,9 @@ import workers  # noqa: E402
 
 workers.use_gpus()
 counts, report_lost_peers = referee.counts, referee.report_lost_peers
-set_capacity = referee.set_capacity
+set_capacity, set_link = referee.set_capacity, referee.set_link
+use_one_queue, load_kernels_lazily = referee.use_one_queue, referee.load_kernels_lazily
+simulate_time, compute, sleep = referee.simulate_time, referee.compute, referee.sleep
 
 
 def torchrun(processes: int, *script: Any, folder: str) -> "subprocess.CompletedProcess[str]":

@@ -3,6 +3,7 @@
 import ctypes
 import resource
 import signal
+import time
 import unittest
 
 import gpus
@@ -74,6 +75,95 @@ class RefereeTest(unittest.TestCase):
 
         with self.assertRaisesRegex(AssertionError, rf"did not end \({-signal.SIGSEGV}\)"):
             run(1, work)
+
+
+class SimulatedTimeTest(unittest.TestCase):
+    @on(1)
+    def test_the_host_runs_ahead_of_its_streams_and_spins_while_it_waits(self):
+        gpus.simulate_time()
+        begin, end = (torch.cuda.Event(enable_timing=True) for _ in range(2))
+        begin.record()
+        gpus.compute(2)
+        end.record()
+        with torch.cuda.stream(torch.cuda.Stream()):
+            gpus.compute(5)
+        gpus.sleep(0.5)
+        self.assertEqual((time.perf_counter(), time.thread_time(), end.query()), (0.5, 0, False))
+        torch.cuda.current_stream().synchronize()
+        self.assertEqual((time.perf_counter(), time.thread_time()), (2, 1.5))
+        self.assertEqual(begin.elapsed_time(end), 2000)
+        torch.cuda.synchronize()
+        self.assertEqual(time.perf_counter(), 5)
+
+    def seconds_of_overlap(self):
+        """An all-reduce of 3 seconds begins after 1, and a kernel of 2 seconds follows it."""
+        gpus.simulate_time()
+        values = torch.ones(300, device="cuda")
+        gpus.set_link(values.nbytes / 3)
+        gpus.compute(dist.get_rank())
+        work = dist.all_reduce(values, async_op=True)
+        torch.ones(1, device="cuda").neg_()
+        gpus.compute(2)
+        work.wait()
+        torch.cuda.current_stream().synchronize()
+        return round(time.perf_counter(), 2)
+
+    @on(2)
+    def test_a_collective_waits_for_its_last_rank_and_the_link_beside_other_kernels(self):
+        self.assertEqual(self.seconds_of_overlap(), 4)
+
+    def test_one_queue_and_a_first_launch_keep_a_kernel_behind_it(self):
+        for rule in gpus.use_one_queue, gpus.load_kernels_lazily:
+            run(2, lambda rule=rule: (rule(), self.assertEqual(self.seconds_of_overlap(), 6)))
+
+
+class StrictnessTest(unittest.TestCase):
+    @on(1)
+    def test_a_download_is_complete_only_once_the_host_has_waited_for_its_stream(self):
+        pinned = torch.zeros(3, pin_memory=True)
+        other = torch.cuda.Stream()
+        pinned.copy_(torch.ones(3, device="cuda"), non_blocking=True)
+        other.synchronize()
+        self.assertTrue(pinned.isnan().all())
+        other.wait_stream(torch.cuda.current_stream())
+        other.synchronize()
+        self.assertEqual(pinned.tolist(), [1, 1, 1])
+
+    def test_the_source_of_an_upload_must_not_change(self):
+        def work():
+            pinned = torch.zeros(3, pin_memory=True)
+            pinned.to("cuda", non_blocking=True)
+            pinned.add_(1)
+            torch.cuda.synchronize()
+
+        with self.assertRaisesRegex(AssertionError, r"did not end \(70\)"):
+            run(1, work)
+
+    @on(2)
+    def test_a_graph_runs_only_in_its_replays_and_on_the_addresses_of_its_capture(self):
+        values = torch.ones(2, device="cuda")
+        dist.all_reduce(values)
+        graph = torch.cuda.CUDAGraph()
+        with torch.cuda.graph(graph):
+            tripled = values.add_(1) * 3
+            dist.all_reduce(tripled)
+            with self.assertRaisesRegex(RuntimeError, "capturing"):
+                values.tolist()
+        self.assertEqual(values.tolist(), [2, 2])
+        captured, values.data = values.data, torch.zeros(2, device="cuda")
+        graph.replay()
+        graph.replay()
+        self.assertEqual([captured[0], values[0], tripled[0]], [4, 0, 24])
+
+    @on(1)
+    def test_a_sum_in_float64_copies_its_input_and_a_division_is_a_product(self):
+        values = torch.arange(1024.0)
+        on_gpu = values.cuda()
+        torch.cuda.reset_peak_memory_stats()
+        self.assertEqual(on_gpu.sum(dtype=torch.float64), values.sum())
+        self.assertGreaterEqual(torch.cuda.max_memory_allocated(), 3 * values.nbytes)
+        self.assertFalse((on_gpu / 3).cpu().equal(values / 3))
+        self.assertTrue((on_gpu / 3).cpu().equal(values * (1 / 3)))
 
 
 if __name__ == "__main__":
