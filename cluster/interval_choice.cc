@@ -73,11 +73,13 @@ int64_t StepsFor(double ms, const IntervalProblem& problem, const Pace& pace) {
 double IntervalMs(const IntervalProblem& problem, const Pace& pace, const Timing& timing,
                   double slowdown) {
   const int64_t turns = CountTurns(problem.recipe.fragments, timing.interval, timing.delay);
+  const double hiding_ms =
+      std::min(static_cast<double>(timing.delay) * pace.step_ms, problem.job.most_overlap_ms);
   const auto waiting_ms = [&](int64_t fragments) {
     const double share =
         static_cast<double>(fragments) / static_cast<double>(problem.recipe.fragments);
     const double turn_ms = slowdown * pace.link.Ms(share * problem.recipe.exchange_mb);
-    return std::max(0.0, turn_ms - static_cast<double>(timing.delay) * pace.step_ms);
+    return std::max(0.0, turn_ms - hiding_ms);
   };
   const int64_t fewest = problem.recipe.fragments / turns;
   const int64_t larger_turns = problem.recipe.fragments % turns;
@@ -97,10 +99,11 @@ double Speedup(const IntervalProblem& problem, const Pace& pace, const Timing& t
 }
 
 Timing TimingByCompressionShare(const IntervalProblem& problem, const Pace& pace) {
-  const int64_t hiding =
-      StepsFor(kLinkHeadroom * pace.link.Ms(problem.recipe.exchange_mb), problem, pace);
-  const int64_t amortizing =
-      StepsFor(problem.recipe.compression_ms / kMostCompressionShare, problem, pace);
+  const double exchange_ms = pace.link.Ms(problem.recipe.exchange_mb);
+  const int64_t hiding = StepsFor(kLinkHeadroom * exchange_ms, problem, pace);
+  const double exposed_ms =
+      problem.recipe.compression_ms + std::max(0.0, exchange_ms - problem.job.most_overlap_ms);
+  const int64_t amortizing = StepsFor(exposed_ms / kMostCompressionShare, problem, pace);
   const int64_t interval = std::max({problem.shortest(), hiding, amortizing});
   if (problem.recipe.delay > 0) return {interval, std::min(problem.recipe.delay, interval)};
   // An earlier delay costs another pass over the model, which pays only if it is much earlier.

@@ -50,6 +50,19 @@ TEST(IntervalChoice, CountsTheCompressorsTime) {
   EXPECT_DOUBLE_EQ(Choose(problem).goodput, 27.0 / 28.6);  // with the delayed correction
 }
 
+TEST(IntervalChoice, DilutesAnExchangeForWhichTheScriptWaits) {
+  for (const int fragments : {1, 16}) {
+    Problem problem = TwoSitesAt(500);  // The exchange takes two thirds of a step.
+    problem.fragments = fragments;
+    problem.most_overlap_ms = 2900;
+    EXPECT_EQ(Choose(problem).interval, 1);
+    problem.most_overlap_ms = 0;
+    EXPECT_DOUBLE_EQ(PredictInterval(problem, problem, 1, 1, {kIdlePeriod, kIdlePeriod}).goodput,
+                     0.6);
+    EXPECT_GT(Choose(problem).interval, 3);
+  }
+}
+
 TEST(IntervalChoice, GivesFragmentsAsManyTurnsAsTheLatencyAllows) {
   Problem problem = TwoSitesAt(12.5);  // The exchange takes 26.7 steps.
   problem.fragments = 16;

@@ -3,6 +3,7 @@
 #define CLUSTER_JOB_MEASUREMENT_H_
 
 #include <cstdint>
+#include <limits>
 #include <vector>
 
 namespace starling {
@@ -26,6 +27,10 @@ struct JobMeasurement {
   // among all processes. The defaults hold where the links between the nodes decide.
   double bfloat16_time_share = 0.5;
   double node_time_share = 0;
+
+  // How long an exchange stays in the background before the script itself waits for it, as one does
+  // that synchronizes the whole GPU.
+  double most_overlap_ms = std::numeric_limits<double>::infinity();
 
   double FastestStepMs() const;
   double SlowestStepMs() const;

@@ -31,6 +31,7 @@ JobMeasurement MeasurementOf(py::handle given) {
   Read(given, "ms_per_mb", &job.ms_per_mb);
   Read(given, "model_mb", &job.model_mb);
   Read(given, "run_steps", &job.run_steps);
+  Read(given, "most_overlap_ms", &job.most_overlap_ms);
   if (!given.attr("buckets").is_none()) {
     Read(given.attr("buckets"), "overlap_share", &job.overlap_share);
     Read(given.attr("buckets"), "last_bucket_share", &job.last_bucket_share);
