@@ -5,6 +5,7 @@
 
 #include <array>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <string>
 #include <vector>
@@ -58,6 +59,10 @@ class StreamControl : public OverlapControl {
   // Unless SetRowSquares gives them before that step ends, they come from the worker's optimizer.
   virtual Range RowsToMeasure(int64_t step) const = 0;
   virtual void SetRowSquares(std::vector<float> squares) = 0;
+
+  // The same for squares that a GPU has yet to compute. `await` is called once, as late as may be.
+  using AwaitSquares = std::function<std::vector<float>()>;
+  virtual void SetPendingRowSquares(const AwaitSquares& await) { SetRowSquares(await()); }
 
   // Before Start, it says that x is on a GPU and that the communicator sends from the host.
   virtual void SetSendsFromHost() = 0;

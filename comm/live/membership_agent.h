@@ -215,12 +215,13 @@ class MembershipAgent {
   absl::Status PollInStep();  // heeds `finishes_step`
   // Until `all_arrived`, the cause was slower sites.
   void EndWait(absl::Time begin, WaitCause cause, absl::Time all_arrived = absl::InfinitePast());
-  double training_share();            // as in WaitTimes
-  void ExcuseWaits();                 // Leaves the waits so far out of the advice about waiting.
-  std::string ObstacleToAdmission();  // what the user has to attend to, or ""
-  bool IsShutOut();                   // whether a closed port is that obstacle
-  absl::Duration waited();            // in all waits that have ended
-  void Pause();                       // until something has happened, or for a moment
+  double training_share();  // as in WaitTimes
+  void ExcuseWaits();       // Leaves the waits so far out of the advice about waiting.
+  void DiscountWaits(absl::Duration hidden);  // as WaitTimes::Discount
+  std::string ObstacleToAdmission();          // what the user has to attend to, or ""
+  bool IsShutOut();                           // whether a closed port is that obstacle
+  absl::Duration waited();                    // in all waits that have ended
+  void Pause();                               // until something has happened, or for a moment
 
   // As in Members. Next leaves the transfers to its caller, and sets `entry` to the change's.
   absl::StatusOr<StepAction> Next(int64_t step, int64_t boundary, int64_t* entry);

@@ -157,6 +157,11 @@ void MembershipAgent::ExcuseWaits() {
   reporter_.ExcuseWaits();
 }
 
+void MembershipAgent::DiscountWaits(absl::Duration hidden) {
+  const Lock lock(mutex_);
+  reporter_.DiscountWaits(hidden);
+}
+
 void MembershipAgent::EndWait(absl::Time begin, WaitCause cause, absl::Time all_arrived) {
   const Lock lock(mutex_);
   reporter_.EndWait(begin, absl::Now(), cause, all_arrived);

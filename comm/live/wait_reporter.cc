@@ -51,6 +51,11 @@ void WaitReporter::BeginStep(absl::Time now) {
   if (has_advised_) Notify(std::move(advice));
 }
 
+void WaitReporter::DiscountWaits(absl::Duration hidden) {
+  times_.Discount(hidden);
+  unexcused_times_.Discount(hidden);
+}
+
 double WaitReporter::TrainingShare(absl::Time now, bool counts_current_wait) const {
   WaitTimes times = times_;
   if (counts_current_wait) times.Add(WaitCause::kLink, since_, now);

@@ -39,6 +39,7 @@ class WaitReporter {
 
   void BeginStep(absl::Time now);  // Gives advice once, if the site keeps waiting.
   void ExcuseWaits() { unexcused_times_ = WaitTimes(); }
+  void DiscountWaits(absl::Duration hidden);       // in the advice and in the training share
   absl::Duration total() const { return total_; }  // of the waits that have ended
   double TrainingShare(absl::Time now, bool counts_current_wait) const;
 

@@ -66,6 +66,16 @@ void WaitTimes::Add(WaitCause cause, absl::Time begin, absl::Time end) {
   cause_of_longest_ = cause;
 }
 
+void WaitTimes::Discount(absl::Duration hidden) {
+  for (const WaitCause cause : {WaitCause::kLink, WaitCause::kSlowerSites}) {
+    absl::Duration& waited = by_cause_[static_cast<int>(cause)];
+    const absl::Duration part = std::min(hidden, waited);
+    waited -= part;
+    hidden -= part;
+  }
+  longest_ = std::min(longest_, by_cause_[static_cast<int>(cause_of_longest_)]);
+}
+
 absl::Duration WaitTimes::Total() const {
   return std::accumulate(by_cause_.begin(), by_cause_.end(), absl::ZeroDuration());
 }

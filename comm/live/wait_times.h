@@ -38,6 +38,9 @@ class WaitTimes {
   void BeginStep(absl::Time now);
   void Add(WaitCause cause, absl::Time begin, absl::Time end);
 
+  // Takes back a part of the waits for exchanges, during which the site's GPU has still trained.
+  void Discount(absl::Duration hidden);
+
   // Returns the share of the time in which the site has not waited, or 1 before its first step.
   double TrainingShare(absl::Time now) const;
 

@@ -24,6 +24,16 @@ TEST(WaitTimes, TheShareCountsFromTheFirstStep) {
   EXPECT_EQ(AfterSteps(4, WaitCause::kLink, 0.25).TrainingShare(AtSecond(4)), 0.75);
 }
 
+TEST(WaitTimes, WaitsThatTheGpuHidesCountNeitherInTheShareNorInTheAdvice) {
+  WaitTimes times = AfterSteps(20, WaitCause::kLink, 0.5);
+  times.Discount(absl::Seconds(2));
+  EXPECT_DOUBLE_EQ(times.TrainingShare(AtSecond(20)), 0.6);
+  EXPECT_NE(times.Advice(1, AtSecond(20)), "");
+  times.Discount(absl::Seconds(100));
+  EXPECT_EQ(times.TrainingShare(AtSecond(20)), 1);
+  EXPECT_EQ(times.Advice(1, AtSecond(20)), "");
+}
+
 TEST(WaitTimes, AdviceNamesTheMainCauseAndASetting) {
   using ::testing::ContainsRegex;
   EXPECT_THAT(AfterSteps(20, WaitCause::kLink, 0.25).Advice(1, AtSecond(20)),

@@ -53,6 +53,14 @@ class RunsNamedRules {
   virtual void RunRule(const NamedRule& rule, absl::Span<const Buffer> buffers) = 0;
 };
 
+// A vector of the device may lie in several tensors of a script, which only copies span cheaply.
+class ScattersVectors {
+ public:
+  virtual ~ScattersVectors() = default;
+
+  virtual bool IsScattered(Buffer vector) const = 0;
+};
+
 class Normalizes {
  public:
   virtual ~Normalizes() = default;

@@ -2,8 +2,10 @@
 // crosses into Python as (address, count, type), so that nothing here needs LibTorch.
 #include "python/engine/bindings.h"
 
+#include <pybind11/functional.h>
 #include <pybind11/stl.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -312,9 +314,18 @@ STARLING_BINDINGS(module) {
              const Range range = control.RowsToMeasure(step);
              return std::pair(range.offset, range.offset + range.count);
            })
-      .def("set_row_squares", [](StreamControl& control, uintptr_t address, int64_t count) {
-        const auto* const squares = static_cast<const float*>(MemoryAt(address));
-        control.SetRowSquares({squares, squares + count});
+      // `await_address` owns the squares, and returns their address once they are complete.
+      .def("set_row_squares", [](StreamControl& control,
+                                 const std::function<uintptr_t()>& await_address, int64_t count) {
+        control.SetPendingRowSquares([await_address, count] {
+          std::vector<float> squares(count);
+          // The engine's next call of Python fails too, and its caller gets the exception.
+          InPython([&] {
+            std::copy_n(static_cast<const float*>(MemoryAt(await_address())), count,
+                        squares.begin());
+          }).IgnoreError();
+          return squares;
+        });
       });
 
   // A worker keeps its transport, or its LoopMembers, and its callbacks alive.

@@ -302,6 +302,8 @@ STARLING_BINDINGS(module) {
       .def("set_contribution", &MembershipAgent::SetContribution)
       .def("exchange_seconds", &ExchangeSecondsOf)
       .def("excuse_waits", &MembershipAgent::ExcuseWaits)
+      .def("discount_waits", [](MembershipAgent& agent,
+                                double seconds) { agent.DiscountWaits(absl::Seconds(seconds)); })
       .def("failure", [](MembershipAgent& agent) { return std::string(agent.failure().message()); })
       .def("waited", [](MembershipAgent& agent) { return absl::ToDoubleSeconds(agent.waited()); });
 

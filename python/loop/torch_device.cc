@@ -19,7 +19,8 @@ Buffer Bytes(const void* data, int64_t count) {
 class TorchDevice final : public Device,
                           public MultipliesMatrices,
                           public Normalizes,
-                          public RunsNamedRules {
+                          public RunsNamedRules,
+                          public ScattersVectors {
  public:
   int cards() const override { return 1; }
   absl::Status UseCard(int) override { return absl::OkStatus(); }
@@ -84,6 +85,9 @@ class TorchDevice final : public Device,
   void Normalize(double eps, Buffer x) override { torch.run("normalize", {eps}, {x}); }
   void RunRule(const NamedRule& rule, absl::Span<const Buffer> buffers) override {
     torch.run(rule.name, rule.numbers, {buffers.begin(), buffers.end()});
+  }
+  bool IsScattered(Buffer vector) const override {
+    return torch.run("is_scattered", {}, {vector}) != 0;
   }
 
   // Only the trainer and its models call these, so `run` answers with an error.

@@ -7,8 +7,10 @@ from unittest import mock
 import apis  # noqa: F401 (It finds `workers`.)
 import starling
 import torch
+from starling._comm import _waits
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
-from starling._loop.auto import _report, _timing, _window
+from starling._gpu import _instants
+from starling._loop.auto import _report, _spans, _timing, _window
 from starling._loop.auto._choice import Job, LocalSteps, Measurement
 from starling._loop.engine._session import Session
 from starling._loop.engine._stepper import Stepper
@@ -28,13 +30,10 @@ class FakeMachine:
 
     def __init__(self):
         self.wall_ms = 0.0
-        self.processor_ms = 0.0
         self._mb_in_flight = {}  # by session
-        clock = types.SimpleNamespace(
-            perf_counter=lambda: self.wall_ms / 1e3, thread_time=lambda: self.processor_ms / 1e3
-        )
-        mock.patch.object(_timing, "time", clock).start()
-        mock.patch.object(_window, "time", clock).start()
+        clock = types.SimpleNamespace(perf_counter=lambda: self.wall_ms / 1e3)
+        for module in _instants, _spans, _timing, _window:
+            mock.patch.object(module, "time", clock).start()
         self._wrap(Stepper, "mark_bucket_ready", self._update)
         self._wrap(Session, "measure_rows", self._encode)
         self._wrap(Stepper, "_end_in_engine", self._end_step)
@@ -48,7 +47,6 @@ class FakeMachine:
 
     def compute(self, ms):
         self.wall_ms += ms
-        self.processor_ms += ms
 
     def _update(self, real, stepper):
         real(stepper)
@@ -69,7 +67,8 @@ class FakeMachine:
     def _await_exchange(self, real, session):
         real(session)
         if mb := self._mb_in_flight.pop(session, 0):
-            self.wall_ms += ROUND_TRIP_MS + mb * MS_PER_MB
+            with _waits.waiting():
+                self.wall_ms += ROUND_TRIP_MS + mb * MS_PER_MB
             self.compute(DECODING_MS)
 
     def _sum(self, real, comm, values):

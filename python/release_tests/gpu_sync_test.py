@@ -25,7 +25,7 @@ from full_gpus import MEGABYTE, allocate, save_alone_beside_full_caches
 from starling._cli import _gpu_doctor
 from starling._gpu import _compressors, _device
 from starling._loop.engine._session import Session
-from sync_counts import Setup, count, tiny_llama
+from sync_counts import Setup, count, gpt2, tiny_llama
 from torch import nn
 
 STEPS = 14
@@ -36,8 +36,19 @@ class CountsTest(unittest.TestCase):
         counts = count(Setup(tiny_llama(), interval=1, first_step=9))
         self.assertLess(counts["operations"], 6000)
         self.assertLess(counts["host_waits"], 10)
-        self.assertLess(counts["blocking_bytes"], 0.1)
+        self.assertLess(counts["awaited_bytes"], 0.1)
         self.assertLess(counts["held_bytes"], 13)
+
+    def test_a_turn_in_every_step_waits_once_and_takes_few_launches(self):
+        for options in {}, {"gpus": 2}:
+            counts = count(Setup(gpt2(), interval=16, has_adam=True, first_step=32, **options))
+            self.assertLessEqual(counts["host_waits"], 16 + 1)  # One check looks for edits.
+            self.assertLess(counts["operations"], 16 * (76 if options else 64))
+
+    def test_the_host_gets_only_messages_also_of_sharded_bfloat16_weights(self):
+        options = {"gpus": 2, "is_sharded": True, "dtype": torch.bfloat16, "has_adam": True}
+        counts = count(Setup(4 * [(16, 4096)], interval=2, **options))
+        self.assertLess(counts["copied_bytes"], 0.25)  # half of three messages with 1.03 bits
 
     def test_more_tensors_add_no_launches_and_replicas_hold_the_state_once(self):
         def counted(tensors):

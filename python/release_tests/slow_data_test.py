@@ -7,7 +7,7 @@ from unittest import mock
 import fake_times
 from framework_jobs import Job
 from framework_site_cases import TRAINERS, at_both, in_each
-from starling._loop.auto import _reading, _timing, _window
+from starling._loop.auto import _reading, _spans, _timing, _window
 from torch.utils.data._utils.fetch import _MapDatasetFetcher
 
 STEPS = 100
@@ -19,7 +19,7 @@ class FakeClock:
 
     def __init__(self):
         self.ms = 0.0
-        clock = types.SimpleNamespace(perf_counter=lambda: self.ms / 1e3, thread_time=float)
+        clock = types.SimpleNamespace(perf_counter=lambda: self.ms / 1e3)
         for module in _reading, _timing, _window:
             mock.patch.object(module, "time", clock).start()
 
@@ -34,10 +34,8 @@ def steps_of_slow_site(framework, run, reading_ms, passes_ms):
         clock = FakeClock()
         fake_times.shorten_windows()
         # The real waits and exchanges take no time on that clock.
-        window = _window.TimingWindow
-        window._script_seconds = lambda _: clock.ms / 1e3
-        window._working_seconds = lambda _: 0
-        window._mean_turn_ms = lambda _: (0, 0)
+        _spans.Mark.now = lambda _: _spans.Mark(clock.ms / 1e3, clock.ms / 1e3, 0)
+        _window.TimingWindow._mean_turn_ms = lambda _: (0, 0)
         options |= {"method": "auto", "steps_per_epoch": STEPS}
         options["set"] |= {"mixing.every_steps": 2}
         training = Job(f"disk{site}", STEPS, options, keeps_outer_step=True)
@@ -104,12 +102,13 @@ class WorkersTest(unittest.TestCase):
         clock = FakeClock()
         batches = _reading.timed_batches(LoaderWithWorkers(clock, period_ms))
         time_sum = _reading.StepTimeSum()
+        reading = _reading.ReadingClock()
         for step in range(300):
             begin_ms = clock.ms
             next(batches)
             has_trained = step % trains_every == 0
             clock.advance(has_trained * passes_ms)
-            time_sum.add((clock.ms - begin_ms) / 1e3, has_trained)
+            time_sum.add((clock.ms - begin_ms) / 1e3, has_trained, reading.take())
         return time_sum
 
     def test_a_wait_for_them_that_is_shorter_than_the_passes_shows_that_they_set_the_pace(self):

@@ -1,17 +1,14 @@
 """Counts what one synchronization asks of an emulated GPU. Import `gpus` first.
 
-The model has TinyLlama's tensors at a 256th of their sizes, and the limits on slabs shrink
-likewise. So the counts are those of 1.1 B parameters.
+The models have the tensors of TinyLlama or GPT-2 at a 256th of their sizes, and the limits on slabs
+shrink likewise. So the counts are those of 1.1 B or 124 M parameters.
 """
 
 import collections
 import dataclasses
 import functools
 from collections.abc import Callable
-from typing import Any
-from unittest import mock
 
-import aten_on_cpu
 import gpus
 import site_jobs
 import starling
@@ -30,6 +27,11 @@ def tiny_llama() -> list[tuple[int, ...]]:
     return [(2000, 128), *22 * [*_MATRICES, (8,), (8,)], (8,), (2000, 128)]
 
 
+def gpt2() -> list[tuple[int, ...]]:
+    block = [(3,), (3,), (144, 48), (9,), (48, 48), (3,), (3,), (3,), (192, 48), (12,), (48, 192)]
+    return [(3141, 48), (64, 48), *12 * [*block, (3,)], (3,), (3,)]
+
+
 @dataclasses.dataclass(frozen=True)
 class Setup:
     """The first of two sites."""
@@ -45,21 +47,10 @@ class Setup:
     first_step: int = 16  # of the interval that is counted; auto has then chosen
 
 
-def _count_blocking_bytes(counter: Counts) -> None:
-    check = aten_on_cpu._Call.check_and_count
-
-    def check_and_count(call: Any, arguments: tuple[Any, ...]) -> None:
-        if call._name == "copy_" and call._of_host and not any(arguments[2:]):
-            counter["blocking_bytes"] += min(arguments[0].nbytes, arguments[1].nbytes)
-        check(call, arguments)
-
-    mock.patch.object(aten_on_cpu._Call, "check_and_count", check_and_count).start()
-
-
-def _counts_during(work: Callable[[], object], extra: Counts) -> Counts:
-    before = gpus.counts() + extra
+def _counts_during(work: Callable[[], object]) -> Counts:
+    before = gpus.counts()
     work()
-    counts: Counts = gpus.counts() + extra
+    counts: Counts = gpus.counts()
     counts.subtract(before)
     return counts
 
@@ -67,8 +58,6 @@ def _counts_during(work: Callable[[], object], extra: Counts) -> Counts:
 def _work(setup: Setup, folder: str) -> dict[str, float]:
     _device._CHUNK //= SCALE
     _compressors._SLAB //= SCALE
-    extra = Counts()
-    _count_blocking_bytes(extra)
     model = nn.Module()
     model.tensors = nn.ParameterList(torch.full(shape, 0.01) for shape in setup.shapes)
     size = sum(tensor.numel() for tensor in model.parameters())
@@ -83,7 +72,7 @@ def _work(setup: Setup, folder: str) -> dict[str, float]:
     kind = torch.optim.Adam if setup.has_adam else torch.optim.SGD
     inner = kind(model.parameters(), 0.01, foreach=True)
     inner.step()
-    plain_step = _counts_during(inner.step, extra)
+    plain_step = _counts_during(inner.step)
     plain_bytes = torch.cuda.memory_stats()["requested_bytes.all.current"]
     settings = {"mixing.every_steps": setup.interval, "min_workers": 2}
     settings["mixing.grace_seconds"] = 600
@@ -94,7 +83,7 @@ def _work(setup: Setup, folder: str) -> dict[str, float]:
     )
     counts = Counts()
     for step in optimizer.steps(setup.first_step + setup.interval):
-        of_step = _counts_during(optimizer.step, extra)
+        of_step = _counts_during(optimizer.step)
         if step >= setup.first_step:
             counts.update(of_step)
             counts.subtract(plain_step)

@@ -115,7 +115,8 @@ _NEEDS = [
 ]
 if dist.is_available() and dist.is_nccl_available():
     _NEEDS += [
-        ("torch:", "_foreach_copy_", _FAILS),
+        ("torch:", "_foreach_copy_ _foreach_norm", _FAILS),
+        ("torch.cuda:synchronize", "_cuda_synchronize", 'method="auto" misses that call\'s cost'),
         ("torch.distributed:ProcessGroupNCCL", "get_error", "NCCL's errors are timeouts"),
         ("torch.distributed:ProcessGroupNCCL", "_add_ephemeral_timeout", "stragglers may be fatal"),
     ]
@@ -675,8 +676,33 @@ def for_each(operation: str, *operands: list[Any]) -> None:
     getattr(torch, f"_foreach_{operation}")(*operands)
 
 
+def norms(tensors: list[torch.Tensor], dtype: torch.dtype) -> list[torch.Tensor]:
+    """Returns the Euclidean norm of each tensor, on a GPU in few launches."""
+    if torch.__version__ < "2.4" or not tensors[0].is_cuda:
+        return [torch.linalg.vector_norm(tensor, dtype=dtype) for tensor in tensors]
+    return list(torch._foreach_norm(tensors, 2, dtype=dtype))
+
+
 def multiply_all(tensors: list[torch.Tensor], factor: torch.Tensor) -> None:
     torch._foreach_mul_(tensors, factor)
+
+
+def around_gpu_synchronizations(
+    enclose: Callable[[], contextlib.AbstractContextManager[None]],
+) -> None:
+    """Encloses each wait for a whole GPU, also under a name that the script has bound earlier."""
+
+    def enclosed(synchronize: Callable[..., None]) -> Callable[..., None]:
+        @functools.wraps(synchronize)
+        def call(*arguments: object) -> None:
+            with enclose():
+                synchronize(*arguments)
+
+        return call
+
+    for name in "_cuda_synchronize", "_accelerator_synchronizeDevice":
+        if hasattr(torch._C, name):
+            setattr(torch._C, name, enclosed(getattr(torch._C, name)))
 
 
 def on_gpu_out_of_memory(observer: Callable[..., None]) -> None:

@@ -25,9 +25,20 @@ Buffer PartOf(Buffer values, const Range& whole, const Range& part) {
   return values.Slice(part.offset - whole.offset, part.count);
 }
 
-absl::StatusOr<Arena> MakeDeviceDots(Place place) {
+absl::StatusOr<Arena> MakeDeviceDots(DType type, Place place) {
   if (place != Place::kDevice || DeviceAs<RunsNamedRules>() == nullptr) return Arena();
-  return MakeArena(kProgressDots, DType::kF64, place);
+  return MakeArena(kProgressDots, type, place);
+}
+
+// A device has the norm of D_i, and may have that of b and their product.
+template <typename T>
+absl::StatusOr<ProgressDots> Download(Buffer results) {
+  T values[kProgressDots] = {};
+  ops::Copy(results, {values, results.count, results.type});
+  RETURN_IF_ERROR(LinkedDevice()->Wait(CurrentQueue()));
+  const double norm_of_d = values[0];
+  const double norm_of_b = values[1];
+  return ProgressDots{norm_of_d * norm_of_d, values[2], norm_of_b * norm_of_b};
 }
 
 }  // namespace
@@ -36,6 +47,8 @@ absl::Status OuterVectors::Start(const Worker& worker, const StreamedPieces* pie
                                  absl::Span<const DType> stored_types) {
   pieces_ = pieces;
   x_ = x;
+  const auto* const device = x.place == Place::kDevice ? DeviceAs<ScattersVectors>() : nullptr;
+  is_x_scattered_ = device != nullptr && device->IsScattered(x);
   has_narrow_state_ = allows_narrow_state_ && x.type == DType::kF32 &&
                       dynamic_cast<const ChunkwiseCompressor*>(worker.mixing.compressor) != nullptr;
   outer_.set_narrow_momentum(has_narrow_state_);
@@ -48,7 +61,7 @@ absl::Status OuterVectors::Start(const Worker& worker, const StreamedPieces* pie
   shares_scratch_ = worker.mixing.compressor != nullptr;  // Only messages stay in flight then.
   const int64_t scratch = shares_scratch_ ? pieces->largest() : x.count;
   ASSIGN_OR_RETURN(scratch_, MakeArena(scratch, x.type, place()));
-  ASSIGN_OR_RETURN(device_dots_, MakeDeviceDots(place()));
+  ASSIGN_OR_RETURN(device_dots_, MakeDeviceDots(x.type, place()));
   return absl::OkStatus();
 }
 
@@ -65,7 +78,7 @@ absl::Status OuterVectors::UseAverage(ExactAverage* average) {
 absl::Status OuterVectors::MoveTo(Place target) {
   if (target == place()) return absl::OkStatus();
   ASSIGN_OR_RETURN(Arena scratch, MakeArena(scratch_.count(), x_.type, target));
-  ASSIGN_OR_RETURN(Arena device_dots, MakeDeviceDots(target));
+  ASSIGN_OR_RETURN(Arena device_dots, MakeDeviceDots(x_.type, target));
   WeightRounding rounding(pieces_->layout(), stored_types_);
   RETURN_IF_ERROR(rounding.Prepare(target));
   std::vector<Arena*> vectors = outer_.vectors();
@@ -102,11 +115,11 @@ Buffer OuterVectors::Scratch(int piece) const {
   return scratch_.buffer().Slice(shares_scratch_ ? 0 : range.offset, range.count);
 }
 
-// On a GPU, x may be scattered over the model's tensors, which only copies can span.
+// Returns x itself if it is one vector beside the state.
 absl::StatusOr<Buffer> OuterVectors::LoadX(int piece) {
   const Range& range = pieces_->range(piece);
   const Buffer x = x_.Slice(range.offset, range.count);
-  if (x.place == Place::kHost) return x;
+  if (x.place == place() && !is_x_scattered_) return x;
   RETURN_IF_ERROR(outer_.Move(x, Scratch(piece)));
   return Scratch(piece);
 }
@@ -161,7 +174,8 @@ void OuterVectors::AddDotsOfPiece(int piece, Dots wanted) {
     if (wanted == Dots::kWithMomentum) {
       buffers.push_back(MomentumOf(range));
     }
-    DeviceAs<RunsNamedRules>()->RunRule({"add_dots", {}}, buffers);
+    const bool is_first = std::exchange(are_device_dots_stale_, false);
+    DeviceAs<RunsNamedRules>()->RunRule({is_first ? "set_dots" : "add_dots", {}}, buffers);
   } else if (place() == Place::kHost) {  // By tensor, no bit depends on the buckets.
     for (const TensorInfo& tensor : TensorsIn(pieces_->layout(), range)) {
       AddDots({tensor.offset, tensor.count}, wanted, &dots_);
@@ -171,13 +185,18 @@ void OuterVectors::AddDotsOfPiece(int piece, Dots wanted) {
   }
 }
 
+void OuterVectors::ForgetErrorsIfUndone(int piece) {
+  const Range& range = pieces_->range(piece);
+  const Buffer errors = average_->residual()->buffer().Slice(range.offset, range.count);
+  DeviceAs<RunsNamedRules>()->RunRule({"zero_below_cosine", {kLeastCosineWithMomentum}},
+                                      {device_dots_.buffer(), errors});
+}
+
 absl::StatusOr<ProgressDots> OuterVectors::TakeDots(Dots wanted) {
-  if (device_dots_.empty() || wanted == Dots::kNone) return std::exchange(dots_, {});
-  ProgressDots dots;
-  ops::Copy(device_dots_.buffer(), {&dots, kProgressDots, DType::kF64});
-  ops::Zero(device_dots_.buffer());
-  RETURN_IF_ERROR(LinkedDevice()->Wait(CurrentQueue()));
-  return dots;
+  if (std::exchange(are_device_dots_stale_, true)) return std::exchange(dots_, {});
+  may_be_encoding_ = false;
+  const Buffer results = device_dots_.buffer().Slice(0, wanted == Dots::kNorm ? 1 : kProgressDots);
+  return results.type == DType::kF64 ? Download<double>(results) : Download<float>(results);
 }
 
 void OuterVectors::SweepChunk(int piece, const SweptChunk& chunk, Buffer x,
@@ -234,6 +253,7 @@ absl::Status OuterVectors::SweepWholePiece(int piece, const Progress* progress,
   RETURN_IF_ERROR(outer_.Move(StartOf(range), x_.Slice(range.offset, range.count)));
   if (restart->row_weights != nullptr) RETURN_IF_ERROR(restart->row_weights->Apply(piece, d));
   if (restart->forgets_errors) average_->ForgetErrorsOf(piece);
+  may_be_encoding_ = true;
   if (average_->chunkwise() != nullptr) return average_->Encode(restart->round, piece, d);
   return average_->Begin(restart->round, piece, d);
 }
@@ -263,7 +283,21 @@ absl::Status OuterVectors::RestartInterval(const Turn& turn, const Restart& rest
 absl::StatusOr<ProgressDots> OuterVectors::TakeProgressAndRestart(const Turn& turn,
                                                                   const Progress& progress,
                                                                   const Restart& restart) {
-  return Sweep(turn, &progress, &restart);
+  if (progress.dots != Dots::kWithMomentum) return Sweep(turn, &progress, &restart);
+  for (const int piece : pieces_->Of(turn)) {
+    RETURN_IF_ERROR(SweepWholePiece(piece, &progress, nullptr));
+  }
+  for (const int piece : pieces_->Of(turn)) {
+    ForgetErrorsIfUndone(piece);
+    RETURN_IF_ERROR(SweepWholePiece(piece, nullptr, &restart));
+  }
+  return TakeDots(progress.dots);
+}
+
+absl::Status OuterVectors::SendMessages(int64_t round, const Turn& turn) {
+  const absl::Span<const int> pieces = pieces_->Of(turn);
+  if (std::exchange(may_be_encoding_, false)) return average_->BeginEncoded(round, pieces);
+  return average_->BeginComplete(round, pieces);
 }
 
 absl::Status OuterVectors::ReceiveMean(int piece, double scale, double momentum, bool applies) {

@@ -27,6 +27,11 @@
 
 namespace starling {
 
+// Below this cosine of D_i and b, the local steps have taken back much of the last outer steps.
+// They have then made up for the errors of compression too, and error feedback would correct those
+// twice.
+inline constexpr double kLeastCosineWithMomentum = -1.0 / 3;
+
 // Owns a, b and s_i, on the host or where x lies.
 class OuterVectors {
  public:
@@ -68,9 +73,14 @@ class OuterVectors {
   // Follows TakeProgress. It begins the average, or only encodes if that is by chunks.
   absl::Status RestartInterval(const Turn& turn, const Restart& restart);
 
-  // Does both in one sweep, without the dots of the momentum.
+  // Does both at once. The dots of the momentum need `has_dots_on_device`. The device then forgets
+  // the errors below kLeastCosineWithMomentum by itself, so that the host waits only at the end.
   absl::StatusOr<ProgressDots> TakeProgressAndRestart(const Turn& turn, const Progress& progress,
                                                       const Restart& restart);
+  bool has_dots_on_device() const { return !device_dots_.empty(); }
+
+  // Begins the average of what a restart has only encoded.
+  absl::Status SendMessages(int64_t round, const Turn& turn);
 
   // Ends the average of a piece. If any worker has counted, a steps by `scale` times the mean.
   // With `applies`, the same sweep also does ApplyMean, which `applies_in_one_sweep` must allow.
@@ -121,6 +131,7 @@ class OuterVectors {
 
   void AddDots(const Range& range, Dots wanted, ProgressDots* dots);
   void AddDotsOfPiece(int piece, Dots wanted);
+  void ForgetErrorsIfUndone(int piece);
   absl::StatusOr<ProgressDots> TakeDots(Dots wanted);
 
   OuterStep outer_;
@@ -139,6 +150,9 @@ class OuterVectors {
   std::vector<Arena> left_on_host_;
   ProgressDots dots_;  // of the sweep in progress
   Arena device_dots_;  // the same, on a device that can add them up by itself
+  bool are_device_dots_stale_ = true;
+  bool is_x_scattered_ = false;
+  bool may_be_encoding_ = false;  // The host has not waited for the device since the last restart.
 };
 
 }  // namespace starling

@@ -194,7 +194,10 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     if (!MeasuresRowsIn(step)) return {};
     return pieces_.Hull({streams() ? timetable_.TurnIn(step) : Turn{0, 1}});
   }
-  void SetRowSquares(std::vector<float> squares) override { given_squares_ = std::move(squares); }
+  void SetRowSquares(std::vector<float> squares) override {
+    await_squares_ = [given = std::move(squares)]() mutable { return std::move(given); };
+  }
+  void SetPendingRowSquares(const AwaitSquares& await) override { await_squares_ = await; }
 
   void SetSendsFromHost() override { sends_from_host_ = true; }
   absl::Status MoveState(Place place) override {
@@ -376,15 +379,17 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
       SetOwnWeight(trained.steps > 0);
     }
 
-    // One sweep is enough unless the dots decide the message. A rejection discards its results.
+    // One sweep is enough unless the host needs the dots for the message. A rejection discards its
+    // results.
     const bool is_chunkwise = average_->chunkwise() != nullptr;
-    const bool is_one_sweep = is_chunkwise && !may_undo && !config_.has_reject_above();
+    const bool needs_dots = may_undo && (!vectors_.has_dots_on_device() || SumsDotsOverStages());
+    const bool is_one_sweep = is_chunkwise && !needs_dots && !config_.has_reject_above();
     if (is_chunkwise) RETURN_IF_ERROR(average_->ReserveMessages());
     ASSIGN_OR_RETURN(const ProgressDots dots,
                      is_one_sweep ? vectors_.TakeProgressAndRestart(turn, progress, restart)
                                   : vectors_.TakeProgress(turn, progress));
     WatchGrowth(turn, interval, dots.dd);
-    if (may_undo) {
+    if (may_undo && !is_one_sweep) {
       ASSIGN_OR_RETURN(const bool undoes_momentum, UndoesMomentum(dots));
       restart.forgets_errors |= undoes_momentum;
     }
@@ -410,7 +415,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
           row_weights_->Begin(worker(), members_, round, pieces_.Of(turn), *row_squares));
     }
     if (!is_one_sweep) RETURN_IF_ERROR(vectors_.RestartInterval(turn, restart));
-    if (is_chunkwise) RETURN_IF_ERROR(average_->BeginEncoded(round, pieces_.Of(turn)));
+    if (is_chunkwise) RETURN_IF_ERROR(vectors_.SendMessages(round, turn));
     is_in_flight_ = true;
     // All shards of a site commit together, also one that has nothing in this turn.
     if (pieces_.Of(turn).empty() && !screen_ && worker().is_live && members_.size() > 1) {
@@ -490,18 +495,19 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     if (!has_loop && worker().id == members_[0]) LOG(WARNING) << warning_;
   }
 
-  // Returns whether the local steps have taken back much of the last outer steps. They have then
-  // made up for the errors of compression too, and error feedback would correct those twice.
-  absl::StatusOr<bool> UndoesMomentum(ProgressDots dots) {
-    constexpr double kLeastCosine = -1.0 / 3;
-    // Pipeline stages must treat a tensor that they share alike.
+  // Pipeline stages must treat a tensor that they share alike.
+  bool SumsDotsOverStages() const {
     const bool is_stage = worker().layout->inputs > 0 || worker().layout->outputs > 0;
-    if (is_stage && worker().sum_over_shards) {
+    return is_stage && worker().sum_over_shards;
+  }
+
+  absl::StatusOr<bool> UndoesMomentum(ProgressDots dots) {
+    if (SumsDotsOverStages()) {
       for (double* const dot : {&dots.db, &dots.dd, &dots.bb}) {
         RETURN_IF_ERROR(worker().sum_over_shards(dot, nullptr));
       }
     }
-    return dots.db < kLeastCosine * std::sqrt(dots.dd * dots.bb);
+    return dots.db < kLeastCosineWithMomentum * std::sqrt(dots.dd * dots.bb);
   }
 
   // Sites with scale_inner_lr may differ in where they keep the anchor.
@@ -594,14 +600,13 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
   }
 
   absl::StatusOr<std::vector<float>> TakeRowSquares(const Turn& turn) {
-    if (!given_squares_) {
-      given_squares_.emplace();
-      for (const int piece : pieces_.Of(turn)) {
-        RETURN_IF_ERROR(AppendRowSquares(worker().optimizer, *worker().layout, g_,
-                                         pieces_.range(piece), &*given_squares_));
-      }
+    if (await_squares_) return std::exchange(await_squares_, nullptr)();
+    std::vector<float> squares;
+    for (const int piece : pieces_.Of(turn)) {
+      RETURN_IF_ERROR(AppendRowSquares(worker().optimizer, *worker().layout, g_,
+                                       pieces_.range(piece), &squares));
     }
-    return *std::exchange(given_squares_, std::nullopt);
+    return squares;
   }
 
   // The average has reported the weights of one step of each worker.
@@ -684,7 +689,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
   std::vector<DType> stored_types_;
   std::optional<bool> applies_mean_;
   int64_t trained_steps_ = 1;
-  std::optional<std::vector<float>> given_squares_;
+  AwaitSquares await_squares_;
   std::optional<TimingReport> report_;
 
   // These belong to the latest exchange.

@@ -11,6 +11,7 @@ import torch
 import torch.distributed as dist
 
 from starling import _torch_internals
+from starling._comm import _waits
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import RunError
 from starling._gpu import _device
@@ -141,6 +142,7 @@ class IntraWorkerGroup:
         else:
             self._call(_torch_internals.ALL_GATHER_INTO_TENSOR, rows.view(-1), rows[self.rank])
 
+    @_waits.waiting()  # Its values are small, so its time is that of the slowest process.
     def _all_gather(self, tensor: torch.Tensor) -> list[torch.Tensor]:
         is_small = tensor.numel() * tensor.element_size() <= _SLOT_BYTES
         if self.device == _HOST and is_small:

@@ -15,14 +15,14 @@ from typing import NoReturn, TypeVar
 import torch
 import torch.distributed as dist
 
-from starling._comm import _failure_attribution, _timeline, _watchdog
+from starling._comm import _failure_attribution, _timeline, _waits, _watchdog
 from starling._comm._communicator import Call, Communicator
 from starling._comm._group_pool import ProcessGroupLease
 from starling._comm._script_group_timeouts import ScriptGroupTimeouts
 from starling._comm._stream_timeouts import InFlight, StreamTimeoutMonitor
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import RunError
-from starling._gpu import _device
+from starling._gpu import _batches, _device
 from starling._gpu._pieces import pieces
 from starling._torch_internals import without_nccl_watchdog
 
@@ -36,6 +36,8 @@ _ABANDON_SECONDS = 0.5  # The rest of a close then goes on in the background.
 _BACKEND_MARGIN_SECONDS = 30.0  # Our own timeout must come first.
 # On a GPU the whole model is posted at once. It is sent in pieces, each with a timeout.
 _PIECE_BYTES = 32 << 20
+# Up to this size, values reach the GPU through pinned memory, which torch never gives back.
+_PINNED_BYTES = 1 << 20
 
 
 def _duration(seconds: float) -> datetime.timedelta:
@@ -59,6 +61,11 @@ class _Exchange:
     works: list[tuple["dist.Work", Sequence[int]]]  # each with the workers that it waits for
     tensors: list[torch.Tensor]  # kept alive until the works have ended
     staged_receives: list[tuple[torch.Tensor, torch.Tensor]]  # (destination, staging buffer)
+    uses_gpu_values: bool = False  # which the script's stream may read or write next
+
+    @property
+    def is_for_host(self) -> bool:
+        return bool(self.staged_receives) and not self.uses_gpu_values
 
 
 class ProcessGroupCommunicator(Communicator):
@@ -94,6 +101,7 @@ class ProcessGroupCommunicator(Communicator):
         self._others = [worker for worker in range(mesh.workers) if worker != mesh.worker]
         self._piece_bytes = _PIECE_BYTES if in_pieces else 1 << 62
         self._pending: dict[int, _Exchange] = {}
+        self._download_stream: torch.cuda.Stream | None = None
         self._is_abandoned = False
         self._handles = itertools.count()
         self._peers: set[int] = set()  # with whom anything was exchanged
@@ -309,12 +317,25 @@ class ProcessGroupCommunicator(Communicator):
     def wait(self, handle: int) -> None:
         exchange = self._pending[handle]
         with _timeline.span(_timeline.WAIT):
-            self._complete(exchange)
+            stream = self._stream_for(exchange)
+            with _waits.waiting(), _device.on_stream(stream):
+                self._await_works(exchange)
+            with _device.on_stream(stream):
+                for values, staged in exchange.staged_receives:
+                    values.copy_(staged)
         if _timeline.recording is not None:
             _timeline.recording.add(_timeline.ARRIVED, id(exchange))
         del self._pending[handle]
 
-    def _complete(self, exchange: _Exchange) -> None:
+    def _stream_for(self, exchange: _Exchange) -> "torch.cuda.Stream | None":
+        """Values for the host take a stream of their own, which has no step's kernels queued."""
+        if not (self.orders_streams and exchange.is_for_host):
+            return None
+        if self._download_stream is None:
+            self._download_stream = _device.stream(self._device, is_new=True)
+        return self._download_stream
+
+    def _await_works(self, exchange: _Exchange) -> None:
         while exchange.works:
             work, awaited = exchange.works[0]
             start = time.monotonic()
@@ -326,8 +347,6 @@ class ProcessGroupCommunicator(Communicator):
         # The host is about to read the values, or to post a collective that torch's watchdog times.
         if exchange.staged_receives or self._script_groups is not None:
             self.synchronize()
-        for values, staged in exchange.staged_receives:
-            values.copy_(staged)
 
     def _wait_for(self, work: "dist.Work", wait: _watchdog.Wait, deadline: float) -> None:
         if self._timeouts is not None:
@@ -475,7 +494,13 @@ class ProcessGroupCommunicator(Communicator):
         return torch.zeros(1, dtype=torch.uint8, device="cpu")
 
     def _stage(self, values: torch.Tensor, exchange: _Exchange, is_received: bool) -> torch.Tensor:
-        staged = values.to(self._device)
+        is_on_gpu = _device.is_gpu(values.device)
+        exchange.uses_gpu_values |= is_on_gpu
+        is_small = values.numel() * values.element_size() <= _PINNED_BYTES
+        if self.orders_streams and is_small and not is_on_gpu:
+            staged = _batches.upload(values, self._device)
+        else:
+            staged = values.to(self._device)
         exchange.tensors.append(staged)
         if is_received and staged is not values:
             exchange.staged_receives.append((values, staged))

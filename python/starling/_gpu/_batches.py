@@ -49,24 +49,19 @@ def upload(values: torch.Tensor, device: torch.device) -> torch.Tensor:
     return pinned.copy_(values).to(device, non_blocking=True)
 
 
-def multiply_rows(
-    tensors: Sequence[tuple[int, int, int]], weights: torch.Tensor, values: torch.Tensor, most: int
-) -> None:
-    """Multiplies each row by its weight. `tensors` are their offsets, rows and elements."""
-    by_tensor = zip(tensors, weights.split([rows for _, rows, _ in tensors]), strict=True)
-    filled = [(offset, count, factors) for (offset, _, count), factors in by_tensor if count]
-    for slab in slabs(filled, lambda tensor: tensor[1], most):
-        first, count, factors = slab[0]
-        if len(slab) == 1:
-            rows = values[first : first + count].view(len(factors), -1)
-            rows.mul_(upload(factors, values.device)[:, None])
-            continue
-        # A tensor's last row also takes the zeros behind it.
-        ends = [offset for offset, _, _ in slab[1:]] + [slab[-1][0] + slab[-1][1]]
-        widths = []
-        for (offset, count, factors), end in zip(slab, ends, strict=True):
-            widths.append(torch.full([len(factors)], count // len(factors), device="cpu"))
-            widths[-1][-1] += end - offset - count
-        on_gpu = upload(torch.cat([factors for _, _, factors in slab]), values.device)
-        repeats = upload(torch.cat(widths).int(), values.device)
-        values[first : ends[-1]] *= on_gpu.repeat_interleave(repeats, output_size=ends[-1] - first)
+class Download:
+    """A copy to the host that begins without a wait."""
+
+    def __init__(self, values: torch.Tensor) -> None:
+        self._event = None
+        if values.device.type == "cuda":
+            self._values = torch.empty_like(values, device="cpu", pin_memory=True)
+            self._values.copy_(values, non_blocking=True)
+            self._event = torch.cuda.current_stream(values.device).record_event()
+        else:
+            self._values = values.cpu()
+
+    def result(self) -> torch.Tensor:
+        if self._event is not None and not self._event.query():
+            self._event.synchronize()
+        return self._values

@@ -119,8 +119,7 @@ class OneBit(Compressor):
     def encode(self, values: torch.Tensor, rows: int, streams: Streams) -> torch.Tensor:
         parts = []
         for chunks in _slabs(values, self.chunk):
-            means, is_below = _one_bit.encode_rows(chunks, chunks.shape[2], self.stretches)
-            parts.append(_one_bit.to_message(means, is_below).flatten(1))
+            parts.append(_one_bit.encode_rows(chunks, self.stretches).flatten(1))
         return torch.cat(parts, 1)
 
     def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None:

@@ -10,7 +10,15 @@ from typing import Any, NamedTuple
 import torch
 
 from starling._errors import ConfigError, RunError
-from starling._gpu import _batches, _compressors, _update_rules
+from starling._gpu import (
+    _batches,
+    _compressors,
+    _constants,
+    _progress_dots,
+    _rows,
+    _update_rules,
+    _weighted_sums,
+)
 
 # Address, number of elements, and their type.
 Buffer = tuple[int, int, str]
@@ -41,6 +49,7 @@ _gpu: torch.device | None = None
 _matches_cpu_bitwise = False
 # The memory that the engine knows, by address: its size, and what returns it as a flat tensor.
 _blocks: dict[int, tuple[int, _Provide]] = {}
+_scattered_addresses: set[int] = set()
 # The engine only passes a GPU's addresses back to us, so these need not be real.
 _handles = itertools.count(1 << 62, 1 << 40)
 
@@ -100,6 +109,12 @@ def register_provider(size: int, provide: _Provide) -> int:
     return address
 
 
+def register_scattered(size: int, vector: Scattered) -> int:
+    address = register_provider(size, lambda: vector)
+    _scattered_addresses.add(address)
+    return address
+
+
 def address_of(tensor: torch.Tensor) -> int:
     """Returns the address by which `view` finds a flat tensor, until `free`."""
     if not is_gpu(tensor.device):
@@ -128,6 +143,9 @@ def allocate_page_locked(size: int) -> int:
 
 def free(address: int) -> None:
     _blocks.pop(address, None)
+    _scattered_addresses.discard(address)
+    if not _blocks:
+        _constants.release()
 
 
 @functools.lru_cache(maxsize=1024)
@@ -173,84 +191,24 @@ def _chunks(*tensors: torch.Tensor) -> Iterator[tuple[torch.Tensor, ...]]:
 
 
 def _weighted_sum(weights: list[float], out: torch.Tensor, *sources: torch.Tensor) -> None:
-    """Makes one pass for each source after the first, and needs no temporary."""
-    terms = list(zip(weights, sources, strict=True))
-    # A source that is also `out` must be read first, before it is overwritten.
-    terms.sort(key=lambda term: term[1].data_ptr() != out.data_ptr())
-    (total, first), *others = terms
-    reads_out_twice = any(values.data_ptr() == out.data_ptr() for _, values in others)
-    if _matches_cpu_bitwise or reads_out_twice or out.element_size() < 4:
-        _weighted_sum_as_on_cpu(weights, out, *sources)
+    if not _matches_cpu_bitwise and _weighted_sums.in_few_passes(weights, out, sources):
         return
-    if first.dtype != out.dtype:
-        first = out.copy_(first)
-    is_mean = min(weights) > 0 and abs(sum(weights) - 1) < 1e-12
-    if others and is_mean and all(values.dtype == out.dtype for _, values in others):
-        for weight, values in others:
-            total += weight
-            first = torch.lerp(first, values, weight / total, out=out)
+    if _weighted_sums.in_place_as_on_cpu(weights, out, sources):
         return
-    if others and others[0][0] == 1:
-        _, unweighted = others.pop(0)
-        first = torch.add(unweighted, first, alpha=total, out=out)
-    elif total != 1 or not others:
-        first = torch.mul(first, total, out=out)
-    for weight, values in others:
-        first = torch.add(first, values, alpha=weight, out=out)
-
-
-def _add_in_place_as_on_cpu(
-    weights: list[float], out: torch.Tensor, *sources: torch.Tensor
-) -> bool:
-    """Returns False unless it can do without a temporary.
-
-    A fused multiplication by 1 or -1 rounds as a separate one does.
-    """
-    if len(sources) == 1 and sources[0].dtype == torch.float32 and out.dtype == torch.bfloat16:
-        torch.mul(sources[0], weights[0], out=out)
-        return True
-    if len(sources) > 2 or out.element_size() < 4:
-        return False
-    terms = sorted(
-        zip(weights, sources, strict=True),
-        key=lambda term: (term[1].data_ptr() != out.data_ptr(), abs(term[0]) == 1),
-    )
-    (weight, first), *others = terms
-    if first.dtype != out.dtype:
-        return False
-    if any(abs(other) != 1 or values.data_ptr() == out.data_ptr() for other, values in others):
-        return False
-    if weight != 1 or not others:
-        first = torch.mul(first, weight, out=out)
-    for sign, values in others:
-        torch.add(first, values, alpha=sign, out=out)
-    return True
-
-
-def _weighted_sum_as_on_cpu(weights: list[float], *tensors: torch.Tensor) -> None:
-    if _add_in_place_as_on_cpu(weights, *tensors):
-        return
-    # The CPU adds in this order, and fuses no multiplication into an addition.
-    wide = torch.promote_types(tensors[0].dtype, torch.float32)
-    for out, first, *others in _chunks(*tensors):
-        total = first.to(wide) * weights[0]
-        for weight, values in zip(weights[1:], others, strict=True):
-            total += values if weight == 1 else values.to(wide) * weight
-        out.copy_(total)
+    for part_of_out, *parts in _chunks(out, *sources):
+        _weighted_sums.as_on_cpu(weights, part_of_out, parts)
 
 
 def _dot(_: list[float], x: torch.Tensor, y: torch.Tensor) -> float:
     return float(sum(a.double().dot(b.double()) for a, b in _chunks(x, y)))
 
 
-def _add_dots(_: list[float], sums: torch.Tensor, *vectors: torch.Tensor) -> None:
-    """Adds d.d to the first sum. With a second vector b, it adds d.b and b.b to the next two."""
-    products = []
-    for parts in _chunks(*vectors):
-        wide = [part.double() for part in parts]
-        products += [x.dot(y) for x, y in itertools.combinations_with_replacement(wide, 2)]
-    count = 2 * len(vectors) - 1
-    sums[:count] += torch.stack(products).view(-1, count).sum(0)
+def _set_dots(_: list[float], dots: torch.Tensor, *vectors: torch.Tensor) -> None:
+    _progress_dots.measure(dots, _chunks(*vectors), adds=False)
+
+
+def _add_dots(_: list[float], dots: torch.Tensor, *vectors: torch.Tensor) -> None:
+    _progress_dots.measure(dots, _chunks(*vectors), adds=True)
 
 
 def _sum_words(_: list[float], x: torch.Tensor, total: torch.Tensor) -> None:
@@ -295,7 +253,7 @@ def _matrix_product(
 def _multiply_rows(tensors: list[float], weights: torch.Tensor, values: torch.Tensor) -> None:
     """`tensors` has the offset, the rows and the elements of each tensor in `values`."""
     offsets, rows, counts = ([int(number) for number in tensors[i::3]] for i in range(3))
-    _batches.multiply_rows([*zip(offsets, rows, counts, strict=True)], weights, values, _CHUNK)
+    _rows.multiply([*map(_rows.Matrix, offsets, rows, counts)], weights, values, _CHUNK)
 
 
 _OPERATIONS: dict[str, Callable[..., object]] = {
@@ -307,7 +265,9 @@ _OPERATIONS: dict[str, Callable[..., object]] = {
     "matrix_product": _matrix_product,
     "weighted_sum": _weighted_sum,
     "dot": _dot,
+    "set_dots": _set_dots,
     "add_dots": _add_dots,
+    "zero_below_cosine": _progress_dots.zero_below_cosine,
     "sum_words": _sum_words,
     "await_stream": _await_stream,
     "squared_distance": _squared_distance,
@@ -338,6 +298,8 @@ def _run_on_parts(
 
 def run(name: str, numbers: list[float], buffers: list[Buffer]) -> float:
     """Runs an operation for the engine, and returns its result if that is a number."""
+    if name == "is_scattered":
+        return float(buffers[0][0] in _scattered_addresses)
     tensors: list[Any] = [*map(_find, buffers)]
     if scattered := next((operand for operand in tensors if isinstance(operand, _Parts)), None):
         _run_on_parts(name, numbers, tensors, scattered)

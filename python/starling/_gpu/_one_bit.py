@@ -5,7 +5,6 @@ message is laid out alike, because a short chunk's bytes are the first ones of i
 """
 
 import functools
-import itertools
 import math
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
@@ -13,53 +12,94 @@ from typing import NamedTuple
 import torch
 
 from starling import _torch_internals
-from starling._gpu import _batches
-from starling._gpu._packing import from_bytes, pack, packed_bytes, to_bytes, unpack
+from starling._gpu import _batches, _constants
+from starling._gpu._packing import pack_flags, packed_bytes, to_bytes, unpack_flags, view_bytes_as
 
 Tensors = tuple[tuple[int, int], ...]  # the offset and the size of each in a flat vector
 _MOST_STRETCH = 1.9  # as in comm/compressors/sign/one_bit.cc
+_MESSAGES_AT_ONCE = 4  # The flags of so many take as much memory as a slab.
 
 
-def _stretch_of(centred: torch.Tensor, carried: torch.Tensor) -> torch.Tensor:
-    """`carried` is the squared norm of what the means leave of each chunk."""
+class _Centred(NamedTuple):
+    """Chunks without their means."""
+
+    values: torch.Tensor
+    mean: torch.Tensor  # in float64
+
+
+def _stretch_of(
+    centred: torch.Tensor, distances: torch.Tensor, divisors: torch.Tensor
+) -> torch.Tensor:
     squares = torch.linalg.vector_norm(centred, dim=-1, keepdim=True, dtype=torch.float64).square_()
+    # The squared norm of what the means leave of each chunk.
+    carried = (distances / divisors).abs_().sum(-1, keepdim=True).mul_(distances / 2)
     return torch.where(carried > 0, squares / carried, 1).clamp_(1, _MOST_STRETCH)
 
 
-def encode_rows(
-    rows: torch.Tensor, lengths: torch.Tensor | int, stretches: bool, padding: Sequence[slice] = ()
+def _sizes_on_host(lengths: Sequence[int]) -> torch.Tensor:
+    """Returns for each chunk its length, twice its length, and 0."""
+    sizes = torch.tensor(lengths, dtype=torch.float64, device="cpu")
+    return torch.stack([sizes, 2 * sizes, torch.zeros_like(sizes)], -1)
+
+
+def _sizes_of_full_rows(length: int, device: torch.device) -> torch.Tensor:
+    return _constants.kept(("sizes", length), device, lambda: _sizes_on_host([length])[0])
+
+
+def _centre(wide: torch.Tensor, sizes: torch.Tensor, dtype: torch.dtype) -> _Centred:
+    """The last axis of `wide` holds a chunk, in float64."""
+    mean = wide.sum(-1, keepdim=True).div_(sizes[..., :1])
+    values = torch.empty(wide.shape, dtype=dtype, device=wide.device)
+    return _Centred(torch.sub(wide, mean.to(dtype), out=values), mean)
+
+
+def _split_at_mean(
+    centred: _Centred, sizes: torch.Tensor, stretches: bool
 ) -> tuple[torch.Tensor, torch.Tensor]:
-    """Returns the two means of each chunk, and which of its entries are below its mean.
-
-    The last axis holds a chunk, which has `lengths` entries. `padding` are the others, if flat.
-    """
-    mean = rows.sum(-1, keepdim=True, dtype=torch.float64) / lengths
-    centred = rows - mean.to(rows.dtype)
-    if padding:
-        flat = centred.view(-1)
-        _torch_internals.for_each("zero_", [flat[part] for part in padding])
-    is_below = centred < 0
+    """Returns the two means of each chunk, and which of its entries are below its mean."""
+    values, mean = centred
+    is_below = values < 0
     below = is_below.sum(-1, keepdim=True, dtype=torch.int32)
-    distances = centred.abs_().sum(-1, keepdim=True, dtype=torch.float64) / 2
-    up = distances / (lengths - below).clamp_(min=1)
-    down = distances / below.clamp(min=1)
+    distances = torch.linalg.vector_norm(values, 1, dim=-1, keepdim=True, dtype=torch.float64)
+    # Each side has half of the distances. So they are divided by twice the entries above the mean,
+    # and by minus twice those below it. An empty side counts as one entry.
+    least = _constants.vector((2, -math.inf), torch.float64, values.device)
+    most = _constants.vector((math.inf, -2), torch.float64, values.device)
+    divisors = torch.sub(sizes[..., 1:], below, alpha=2).clamp_(least, most)
     if stretches:
-        stretch = _stretch_of(centred, distances * (up + down))
-        up *= stretch
-        down *= stretch
-    means = torch.cat([mean + up, mean - down], -1).to(rows.dtype)
-    return torch.where(means.isfinite().all(-1, keepdim=True), means, math.inf), is_below
+        distances *= _stretch_of(values, distances, divisors)
+    means = torch.empty(divisors.shape, dtype=values.dtype, device=values.device)
+    torch.addcdiv(mean, distances, divisors, out=means)
+    # An entry that is not finite has made both means NaN.
+    return means.nan_to_num_(nan=math.inf, posinf=math.inf), is_below
 
 
-def to_message(means: torch.Tensor, is_below: torch.Tensor) -> torch.Tensor:
-    return torch.cat([to_bytes(means), pack(is_below.view(torch.uint8), 1)], -1)
+def _to_message(means: torch.Tensor, is_below: torch.Tensor) -> torch.Tensor:
+    return torch.cat([to_bytes(means), pack_flags(is_below)], -1)
+
+
+def encode_rows(rows: torch.Tensor, stretches: bool) -> torch.Tensor:
+    """Returns the message of each chunk, which is the last axis."""
+    sizes = _sizes_of_full_rows(rows.shape[-1], rows.device)
+    centred = _centre(rows.double(), sizes, rows.dtype)
+    return _to_message(*_split_at_mean(centred, sizes, stretches))
+
+
+def _parse(
+    data: torch.Tensor, length: int, dtype: torch.dtype
+) -> tuple[torch.Tensor, torch.Tensor]:
+    """Undoes `_to_message`."""
+    head = 2 * torch.finfo(dtype).bits // 8
+    return view_bytes_as(data[..., :head], dtype), unpack_flags(data[..., head:], length)
+
+
+def _decoded(means: torch.Tensor, is_below: torch.Tensor) -> torch.Tensor:
+    return torch.where(is_below, means[..., 1:], means[..., :1])
 
 
 def decode_rows(data: torch.Tensor, weight: float, length: int, dtype: torch.dtype) -> torch.Tensor:
-    head = 2 * torch.finfo(dtype).bits // 8
-    means = from_bytes(data[..., :head], dtype) * weight
-    is_below = unpack(data[..., head:], 1, length).view(torch.bool)
-    return torch.where(is_below, means[..., 1:], means[..., :1])
+    means, is_below = _parse(data, length, dtype)
+    return _decoded(means * weight, is_below)
 
 
 class _Run(NamedTuple):
@@ -77,7 +117,6 @@ class _Slab(NamedTuple):
     runs: list[_Run]
     padding: list[slice]
     rows: int
-    lengths: torch.Tensor | None  # of the rows, on the host; None if all are full
     bytes: slice  # of the whole message
 
 
@@ -107,10 +146,9 @@ def _lay_out(cuts: list[list[int]], chunk: int, head: int, first_byte: int) -> _
     row_bytes = head + packed_bytes(chunk, 1)
     runs = []
     padding = []
-    lengths: list[int] = []
+    row = 0
     sent = 0
     for offset, count in cuts:
-        row = len(lengths)
         full_rows, rest = divmod(count, chunk)
         size = full_rows * row_bytes + (head + packed_bytes(rest, 1) if rest else 0)
         in_rows = slice(row * chunk, row * chunk + count)
@@ -118,14 +156,10 @@ def _lay_out(cuts: list[list[int]], chunk: int, head: int, first_byte: int) -> _
         elements = slice(offset, offset + count)
         runs.append(_Run(elements, in_rows, bytes_in_rows, slice(sent, sent + size)))
         sent += size
-        lengths.extend(itertools.repeat(chunk, full_rows))
+        row += full_rows + (rest > 0)
         if rest:
-            lengths.append(rest)
-            padding.append(slice(in_rows.stop, len(lengths) * chunk))
-    on_host = None
-    if padding:
-        on_host = torch.tensor(lengths, dtype=torch.int32, device="cpu")[:, None]
-    return _Slab(runs, padding, len(lengths), on_host, slice(first_byte, first_byte + sent))
+            padding.append(slice(in_rows.stop, row * chunk))
+    return _Slab(runs, padding, row, slice(first_byte, first_byte + sent))
 
 
 @functools.lru_cache(maxsize=1024)
@@ -137,14 +171,28 @@ def _slabs(tensors: Tensors, chunk: int, item_size: int, most: int) -> list[_Sla
     return slabs
 
 
-def _rows_of(slab: _Slab, values: torch.Tensor, chunk: int) -> torch.Tensor:
-    if len(slab.runs) == 1 and not slab.padding:
-        return values[slab.runs[0].elements].view(-1, chunk)
-    flat = values.new_empty(slab.rows * chunk)
-    if slab.padding:
-        _torch_internals.for_each("zero_", [flat[part] for part in slab.padding])
+def _sizes_of(slab: _Slab, chunk: int, device: torch.device) -> torch.Tensor:
+    if not slab.padding:
+        return _sizes_of_full_rows(chunk, device)
+    ends = tuple(part.start for part in slab.padding)
+
+    def on_host() -> torch.Tensor:
+        lengths = [chunk] * slab.rows
+        for end in ends:
+            lengths[end // chunk] = end % chunk
+        return _sizes_on_host(lengths)
+
+    return _constants.kept(("sizes", chunk, slab.rows, ends), device, on_host)
+
+
+def _wide_rows_of(slab: _Slab, values: torch.Tensor, chunk: int) -> torch.Tensor:
+    flat = values.new_empty(slab.rows * chunk, dtype=torch.float64)
     targets = [flat[run.in_rows] for run in slab.runs]
-    _batches.copy_all(targets, [values[run.elements] for run in slab.runs])
+    sources = [values[run.elements] for run in slab.runs]
+    for part in slab.padding:
+        targets.append(flat[part])
+        sources.append(_constants.zeros(chunk, values.dtype, values.device)[: len(targets[-1])])
+    _batches.copy_all(targets, sources)
     return flat.view(-1, chunk)
 
 
@@ -157,13 +205,17 @@ def _accumulate(operation: str, slab: _Slab, values: torch.Tensor, rows: torch.T
 def _encode_slab(
     slab: _Slab, values: torch.Tensor, message: torch.Tensor, chunk: int, stretches: bool
 ) -> None:
-    lengths = chunk if slab.lengths is None else _batches.upload(slab.lengths, values.device)
-    means, is_below = encode_rows(_rows_of(slab, values, chunk), lengths, stretches, slab.padding)
-    data = to_message(means, is_below).view(-1)
+    sizes = _sizes_of(slab, chunk, values.device)
+    centred = _centre(_wide_rows_of(slab, values, chunk), sizes, values.dtype)
+    if slab.padding:
+        flat = centred.values.view(-1)
+        _torch_internals.for_each("zero_", [flat[part] for part in slab.padding])
+    means, is_below = _split_at_mean(centred, sizes, stretches)
+    data = _to_message(means, is_below).view(-1)
     if slab.padding:
         data = torch.cat([data[run.bytes_in_rows] for run in slab.runs])
     message[slab.bytes].copy_(data, non_blocking=True)
-    _accumulate("sub_", slab, values, torch.where(is_below, means[:, 1:], means[:, :1]))
+    _accumulate("sub_", slab, values, _decoded(means, is_below))
 
 
 def encode_and_subtract(
@@ -179,6 +231,35 @@ def encode_and_subtract(
         _encode_slab(slab, values, message, chunk, stretches)
 
 
+def _messages_in_rows(
+    slab: _Slab, messages: Sequence[torch.Tensor], row_bytes: int, device: torch.device
+) -> torch.Tensor:
+    """Leaves the padding undefined, because what that decodes to is never used."""
+    data = torch.empty(len(messages), slab.rows * row_bytes, dtype=torch.uint8, device=device)
+    targets = []
+    sources = []
+    for of_message, message in zip(data, messages, strict=True):
+        if slab.padding:
+            sent = message[slab.bytes].to(device, non_blocking=True)
+            targets += [of_message[run.bytes_in_rows] for run in slab.runs]
+            sources += [sent[run.bytes] for run in slab.runs]
+        else:
+            of_message.copy_(message[slab.bytes], non_blocking=True)
+    _batches.copy_all(targets, sources)
+    return data.view(len(messages), slab.rows, row_bytes)
+
+
+def _add_slab(
+    slab: _Slab, terms: Sequence[tuple[float, torch.Tensor]], out: torch.Tensor, chunk: int
+) -> None:
+    row_bytes = 2 * out.element_size() + packed_bytes(chunk, 1)
+    data = _messages_in_rows(slab, [message for _, message in terms], row_bytes, out.device)
+    means, is_below = _parse(data, chunk, out.dtype)
+    weighted = {weight: means * weight for weight in {weight for weight, _ in terms}}
+    for index, (weight, _) in enumerate(terms):
+        _accumulate("add_", slab, out, _decoded(weighted[weight][index], is_below[index]))
+
+
 def add_decoded(
     tensors: Tensors,
     terms: Sequence[tuple[float, torch.Tensor]],
@@ -186,14 +267,6 @@ def add_decoded(
     chunk: int,
     most: int,
 ) -> None:
-    row_bytes = 2 * out.element_size() + packed_bytes(chunk, 1)
     for slab in _slabs(tensors, chunk, out.element_size(), most):
-        for weight, message in terms:
-            data = message[slab.bytes].to(out.device, non_blocking=True)
-            if slab.padding:  # What it decodes to is never used.
-                padded = data.new_empty(slab.rows * row_bytes)
-                targets = [padded[run.bytes_in_rows] for run in slab.runs]
-                _batches.copy_all(targets, [data[run.bytes] for run in slab.runs])
-                data = padded
-            rows = decode_rows(data.view(-1, row_bytes), weight, chunk, out.dtype)
-            _accumulate("add_", slab, out, rows)
+        for first in range(0, len(terms), _MESSAGES_AT_ONCE):
+            _add_slab(slab, terms[first : first + _MESSAGES_AT_ONCE], out, chunk)

@@ -1,6 +1,7 @@
 """The record from which method="auto" chooses, and the questions that it asks the chooser."""
 
 import dataclasses
+import math
 from typing import NamedTuple
 
 from starling import _engine
@@ -42,6 +43,7 @@ class Measurement:
     run_steps: int = 0
     buckets: BucketShares | None = None  # Without these two, the chooser assumes usual ones.
     shares: TimeShares | None = None
+    most_overlap_ms: float = math.inf
 
 
 @dataclasses.dataclass(frozen=True)
@@ -100,6 +102,7 @@ class Job(NamedTuple):
         """Names the cost without which the speed-up would rise most, if it would rise notably."""
         step_ms = self.times.step_ms
         without = {
+            "the script's torch.cuda.synchronize()": self.with_times(most_overlap_ms=math.inf),
             "the link's bandwidth": self.with_times(ms_per_mb=0),
             "the link's round trip": self.with_times(latency_ms=0),
             COMPRESSION: self.with_recipe(compression_ms=0),

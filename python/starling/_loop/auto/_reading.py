@@ -15,14 +15,14 @@ _NOTABLE_WAIT = 0.1  # as a share of the steps' time; to receive a finished batc
 
 
 @dataclasses.dataclass
-class _ReadingTime:
+class ReadingTime:
     """The time that this process has spent on reading batches."""
 
     loading_seconds: float = 0  # It has made these batches itself.
     waiting_seconds: float = 0  # for a loader's workers
 
 
-_totals = _ReadingTime()
+_totals = ReadingTime()
 
 
 def timed_batches(loader: Iterable[_Batch]) -> Iterator[_Batch]:
@@ -42,6 +42,22 @@ def timed_batches(loader: Iterable[_Batch]) -> Iterator[_Batch]:
         begin = time.perf_counter()
 
 
+class ReadingClock:
+    """Divides the process's time of reading among steps."""
+
+    def __init__(self) -> None:
+        self._earlier = dataclasses.replace(_totals)
+
+    def take(self) -> ReadingTime:
+        """Returns the time since the last call."""
+        earlier = self._earlier
+        self._earlier = dataclasses.replace(_totals)
+        return ReadingTime(
+            _totals.loading_seconds - earlier.loading_seconds,
+            _totals.waiting_seconds - earlier.waiting_seconds,
+        )
+
+
 class StepTimeSum:
     """Adds up the time of steps, and the part of it in which they have read their batches."""
 
@@ -49,20 +65,14 @@ class StepTimeSum:
         self.trained_steps = 0
         self._steps = 0
         self._seconds = 0.0
-        self._reads = _ReadingTime()
-        self.skip()
+        self._reads = ReadingTime()
 
-    def skip(self) -> None:
-        """Leaves out what was read since the last step."""
-        self._earlier = dataclasses.replace(_totals)
-
-    def add(self, seconds: float, has_trained: bool) -> None:
+    def add(self, seconds: float, has_trained: bool, reads: ReadingTime) -> None:
         self.trained_steps += has_trained
         self._steps += 1
         self._seconds += seconds
-        self._reads.loading_seconds += _totals.loading_seconds - self._earlier.loading_seconds
-        self._reads.waiting_seconds += _totals.waiting_seconds - self._earlier.waiting_seconds
-        self.skip()
+        self._reads.loading_seconds += reads.loading_seconds
+        self._reads.waiting_seconds += reads.waiting_seconds
 
     def _reading_seconds(self) -> float:
         return self._reads.loading_seconds + self._reads.waiting_seconds

@@ -3,6 +3,7 @@
 All members call this with the same numbers, and so decide alike.
 """
 
+import math
 from typing import NamedTuple
 
 from starling import _engine
@@ -20,17 +21,23 @@ class TimingReport(NamedTuple):
 
     times: WorkerTimes
     evaluation_ms: float
-    lead_ms: float
+    # Only sites have the first of these, and only one job the second. So they share a number.
+    lead_ms: float = 0
+    most_overlap_ms: float = math.inf
 
-    def to_numbers(self) -> list[float]:
-        return [self.evaluation_ms, self.lead_ms, *self.times]
+    def to_numbers(self, at_site: bool) -> list[float]:
+        shared = self.lead_ms if at_site else self.most_overlap_ms
+        return [self.evaluation_ms, shared, *self.times]
 
     @classmethod
-    def of_members(cls, by_member: dict[int, list[float]]) -> dict[int, "TimingReport"]:
+    def of_members(
+        cls, by_member: dict[int, list[float]], at_site: bool
+    ) -> dict[int, "TimingReport"]:
         """Leaves out the members that have sent NO_REPORT."""
+        name = "lead_ms" if at_site else "most_overlap_ms"
         return {
-            member: cls(WorkerTimes(*times), evaluation_ms, lead_ms)
-            for member, (evaluation_ms, lead_ms, *times) in by_member.items()
+            member: cls(WorkerTimes(*times), evaluation_ms, **{name: shared})
+            for member, (evaluation_ms, shared, *times) in by_member.items()
             if WorkerTimes(*times).step_ms > 0
         }
 
@@ -44,7 +51,7 @@ def times_of_sites(
     )
     return {
         member: times.with_link(times.latency_ms + common_ms, times.exchange_ms + common_ms)
-        for member, (times, _, _) in reports.items()
+        for member, (times, *_) in reports.items()
     }
 
 
@@ -53,7 +60,7 @@ def times_in_one_job(reports: dict[int, TimingReport]) -> dict[int, WorkerTimes]
     least_ms = min(one.times.exchange_ms for one in reports.values())
     return {
         member: times.with_link(times.latency_ms, least_ms)
-        for member, (times, _, _) in reports.items()
+        for member, (times, *_) in reports.items()
     }
 
 

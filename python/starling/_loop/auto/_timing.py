@@ -1,6 +1,7 @@
 """Measures the steps and the exchanges from which method="auto" chooses."""
 
 import contextlib
+import math
 import statistics
 import time
 import weakref
@@ -11,7 +12,9 @@ import torch
 
 from starling._gpu import _device
 from starling._loop.auto._choice import compression_ms_of
-from starling._loop.auto._reading import StepTimeSum
+from starling._loop.auto._device_synchronizations import SynchronizationWatch
+from starling._loop.auto._reading import ReadingClock, StepTimeSum
+from starling._loop.auto._spans import SpanTimer
 from starling._loop.auto._window import TimingWindow
 from starling._loop.auto._worker_times import WorkerTimes, link_use
 from starling._loop.engine._schedule import AutoSchedule
@@ -44,8 +47,15 @@ class StepTimer:
     It probes while the schedule is in a measurement, and otherwise reads its window.
     """
 
-    def __init__(self, session: Session, schedule: AutoSchedule, window: TimingWindow) -> None:
+    def __init__(
+        self,
+        session: Session,
+        schedule: AutoSchedule,
+        window: TimingWindow,
+        synchronizations: SynchronizationWatch,
+    ) -> None:
         self._window = window
+        self._synchronizations = synchronizations
         self._schedule = schedule
         self._session = session
         self._last_end: float | None = None  # without the time of probes
@@ -53,6 +63,7 @@ class StepTimer:
         self._passes_ms: list[float] = []
         self._updates_ms: list[float] = []
         self._time_sum = StepTimeSum()
+        self._reading = ReadingClock()
         self._probes: list[_Probe] = []
         self._first_steps: weakref.WeakKeyDictionary[StepTimer, int] = weakref.WeakKeyDictionary()
         _timers.add(self)
@@ -75,7 +86,7 @@ class StepTimer:
         for timer in _timers:
             self._first_steps.setdefault(timer, timer._steps())
         if self._last_end is None:
-            self._time_sum.skip()
+            self._reading.take()
         else:
             self._add_step(begin - link_use.probing_ms - self._last_end, has_trained)
         with self._probe(probed_turns) if probed_turns else contextlib.nullcontext():
@@ -89,7 +100,8 @@ class StepTimer:
     def _add_step(self, ms_before_update: float, has_trained: bool) -> None:
         if has_trained:
             self._passes_ms.append(ms_before_update)
-        self._time_sum.add((ms_before_update + has_trained * self._update_ms()) / 1e3, has_trained)
+        seconds = (ms_before_update + has_trained * self._update_ms()) / 1e3
+        self._time_sum.add(seconds, has_trained, self._reading.take())
 
     def note_end_of_update(self) -> None:
         """Tells the optimizer's update from the mixing, also where every step mixes."""
@@ -111,15 +123,15 @@ class StepTimer:
         earlier_bytes = session.bytes_sent
         yield
         posted = self._now_ms()
-        processor_seconds = time.thread_time()
-        session.await_exchange()
-        on_host_ms = 1e3 * (time.thread_time() - processor_seconds)
-        arrived = 1e3 * time.perf_counter()
-        decoding_ms = on_host_ms + self._now_ms() - arrived
+        timer = SpanTimer()
+        with timer.timing(session):
+            session.await_exchange()
+        self._now_ms()  # After this, the span has passed.
+        receiving = timer.span.times()
         probe = _Probe(
             latency_ms=begin - all_arrived,
-            work_ms=posted - begin + decoding_ms,
-            exchange_ms=max(0, arrived - posted - on_host_ms),
+            work_ms=posted - begin + 1e3 * receiving.work,
+            exchange_ms=1e3 * receiving.waiting,
             exchange_mb=(session.bytes_sent - earlier_bytes) / 1e6,
             turns=turns,
         )
@@ -134,6 +146,15 @@ class StepTimer:
         session.comm.sum(table.view(-1))
         rows = enumerate(table.tolist())
         return {worker: WorkerTimes(*times) for worker, (is_there, *times) in rows if is_there}
+
+    def gather_most_overlap_ms(self) -> float:
+        """Returns the least of the members' (SynchronizationWatch). All of them call it."""
+        session = self._session
+        if not self._synchronizations.applies:
+            return math.inf
+        table = torch.zeros(session.facts.workers, dtype=torch.float64, device="cpu")
+        table[session.plan.worker] = self._synchronizations.most_overlap_ms()
+        return float(session.comm.sum(table).min())
 
     def _update_ms(self) -> float:
         return statistics.median_low(self._updates_ms or [0])
@@ -165,7 +186,8 @@ class StepTimer:
 
     def _of_process(self, may_idle: bool, total_steps: float) -> WorkerTimes:
         if self._schedule.measures_from is None:
-            return self._window.times(self._schedule, may_idle, total_steps)
+            most_overlap_ms = self._synchronizations.most_overlap_ms()
+            return self._window.times(self._schedule, may_idle, total_steps, most_overlap_ms)
         best = self._best_probe()
         update_ms = self._update_ms()
         step_ms = statistics.median_low(self._passes_ms) + update_ms if self._passes_ms else 0
@@ -185,10 +207,9 @@ class StepTimer:
     def of_worker(self, may_idle: bool, total_steps: float) -> WorkerTimes:
         """Gives all processes of a worker the same numbers: their bytes, and their mean times."""
         times = self._of_process(may_idle, total_steps)
-        sum_over_shards = self._session.plan.sum_over_shards
-        if sum_over_shards is None:
+        if self._session.plan.sum_over_shards is None:
             return times
-        totals = WorkerTimes(*map(sum_over_shards.total, times))
+        totals = WorkerTimes(*self._session.sums_in_step(*times))
         processes = len(self._session.mesh.worker_ranks)
         *means, _ = (total / processes for total in totals)
         return WorkerTimes(*[*means, totals.exchange_mb])

@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from starling import _engine
 from starling._loop.auto import _report, _review
 from starling._loop.auto._choice import Job, LocalSteps, Measurement
+from starling._loop.auto._device_synchronizations import SynchronizationWatch
 from starling._loop.auto._review import NO_REPORT, TimingReport
 from starling._loop.auto._timing import StepTimer
 from starling._loop.auto._window import TimingWindow
@@ -35,14 +36,19 @@ class AutoTuner:
         self._session = session
         self._timetable = timetable
         self._printer = _report.ChoicePrinter(session)
+        self._synchronizations = SynchronizationWatch(session)
         self.restart(has_resumed=True)
 
     def restart(self, has_resumed: bool) -> None:
         if has_resumed:
             self._window = TimingWindow(self._session)
-        self._window.restart()
-        self._timer = StepTimer(self._session, self._schedule, self._window)
+        self._restart_window()
+        self._timer = StepTimer(self._session, self._schedule, self._window, self._synchronizations)
         self._has_just_reviewed = False
+
+    def _restart_window(self) -> None:
+        self._window.restart()
+        self._synchronizations.restart()
 
     @property
     def _schedule(self) -> AutoSchedule:
@@ -83,6 +89,8 @@ class AutoTuner:
             if is_last:
                 self._choose(step + 1)
             self._session.membership.excuse_waits()
+        if mixes:
+            self._synchronizations.after_turn()
 
     def mixing(self, has_trained: bool) -> contextlib.AbstractContextManager[None]:
         if has_trained and self._schedule.measures_from is not None:
@@ -98,7 +106,7 @@ class AutoTuner:
         if (step + 1) // _STEPS_BETWEEN_REPORTS == period_of_last_turn:
             return False
         is_complete = self._window.is_complete(schedule.regular.every_steps)
-        return self._session.sum_in_worker(not is_complete) == 0
+        return self._session.sums_in_step(not is_complete) == [0]
 
     def _attach_report(self, step: int) -> None:
         session = self._session
@@ -108,20 +116,25 @@ class AutoTuner:
                 self._timetable.accepts_idling(), known_steps(self._timetable.total)
             )
             own = self._window.evaluation_ms(), self._window.lead_ms(self._schedule)
-            means = (session.sum_in_worker(ms) / len(session.mesh.worker_ranks) for ms in own)
-            numbers = TimingReport(times, *means).to_numbers()
+            processes = len(session.mesh.worker_ranks)
+            evaluation_ms, lead_ms = (ms / processes for ms in session.sums_in_step(*own))
+            most_overlap_ms = self._synchronizations.most_overlap_ms()
+            report = TimingReport(times, evaluation_ms, lead_ms, most_overlap_ms)
+            numbers = report.to_numbers(at_site=session.facts.is_elastic)
         for control in session.stream_controls():
             control.set_report(numbers)
 
     def _review(self, step: int) -> None:
         schedule = self._schedule
-        reports = TimingReport.of_members(self._session.timing_reports())
+        reports = TimingReport.of_members(
+            self._session.timing_reports(), self._session.facts.is_elastic
+        )
         # The turn of the last review has carried the window that was reviewed once more.
         is_due = list(reports) == schedule.members and not self._has_just_reviewed
         self._has_just_reviewed = is_due
         if not is_due:
             return
-        self._window.restart()
+        self._restart_window()
         if not self._session.plan.asked.sets_interval:
             schedule.set_catch_up_steps(_review.catch_up_steps(reports, schedule))
         if schedule.learners:  # A download takes part of the link.
@@ -130,7 +143,9 @@ class AutoTuner:
             times = _review.times_of_sites(reports, schedule)
         else:
             times = _review.times_in_one_job(reports)
-        job = self._describe_job(list(times.values()))
+        most_overlap_ms = min(one.most_overlap_ms for one in reports.values())
+        job = self._describe_job(list(times.values()), most_overlap_ms)
+        self._synchronizations.warn_if_costly(job)
         if result := _review.better_choice(job, schedule):
             self._change_to(step, job, result, times)
         if result or schedule.hysteresis.reviews:
@@ -144,9 +159,10 @@ class AutoTuner:
         # tries again.
         if len(times) < 2 or not all(one.step_ms > 0 for one in times.values()):
             return
-        job = self._describe_job(list(times.values()))
+        job = self._describe_job(list(times.values()), self._timer.gather_most_overlap_ms())
         self._change_to(step, job, job.choose(), times)
-        self._window.restart()
+        self._synchronizations.warn_if_costly(job)
+        self._restart_window()
 
     def _change_to(
         self, step: int, job: Job, result: _engine.IntervalChoice, times: dict[int, WorkerTimes]
@@ -170,7 +186,7 @@ class AutoTuner:
         if not self._timetable.is_replay:
             self._printer.tell(job, result, list(times))
 
-    def _describe_job(self, times: list[WorkerTimes]) -> Job:
+    def _describe_job(self, times: list[WorkerTimes], most_overlap_ms: float) -> Job:
         session = self._session
         worst = WorkerTimes(*map(max, zip(*times, strict=True)))
         latency_ms = min(worst.exchange_ms, *(one.latency_ms for one in times))
@@ -185,6 +201,7 @@ class AutoTuner:
             ms_per_mb=(worst.exchange_ms - latency_ms) / max(worst.exchange_mb, 1e-6),
             model_mb=sum(tensor.numel() * tensor.element_size() for tensor in tensors) / 1e6,
             run_steps=known_steps(int(worst.total_steps)),  # Earlier releases send any total.
+            most_overlap_ms=most_overlap_ms,
         )
         recipe = dataclasses.replace(
             LocalSteps.of(session.facts),

@@ -2,16 +2,18 @@
 
 import collections
 import contextlib
-import dataclasses
+import functools
 import itertools
 import statistics
 import time
+import weakref
 from collections.abc import Iterator
+from typing import NamedTuple
 
-from starling._gpu import _device
 from starling._loop.auto._choice import compression_ms_of
-from starling._loop.auto._reading import StepTimeSum
-from starling._loop.auto._worker_times import WorkerTimes, link_use
+from starling._loop.auto._reading import ReadingClock, ReadingTime, StepTimeSum
+from starling._loop.auto._spans import Mark, Span, SpanTimer, SpanTimes
+from starling._loop.auto._worker_times import Booking, LinkTotals, WorkerTimes, link_use
 from starling._loop.engine._schedule import AutoSchedule
 from starling._loop.engine._session import Session
 
@@ -25,85 +27,121 @@ _MOST_KEPT_TURNS = 256
 _NOTABLE_WAIT = 0.1  # as a share of the steps that hide an exchange
 
 
+class _Pause(NamedTuple):
+    """What has happened in a step beside training."""
+
+    is_there: bool = False
+    evaluates: bool = False
+
+
+class _Step(NamedTuple):
+    """A step whose times the GPU may not know yet."""
+
+    training: Span | None  # since the step before
+    mixing: Span
+    bytes_sent: int
+    reads: ReadingTime
+    has_trained: bool
+    mixes: bool
+    pause: _Pause
+
+
+class _Sums:
+    """What the steps of one window have added up to."""
+
+    def __init__(self) -> None:
+        self.steps = 0
+        self.turns = 0
+        self.link = LinkTotals()
+        self.work_at_turns = collections.deque([0.0], maxlen=_MOST_KEPT_TURNS)
+        self.step_times = StepTimeSum()
+
+
 class TimingWindow:
     """One process's times since the members have last reviewed their choice.
 
     A pause is the time of an evaluation or a checkpoint, which is no part of the steps' time.
+    On a GPU, a step's times are mostly read in the next one.
     """
 
     def __init__(self, session: Session) -> None:
         self._session = session
-        self._last_end: float | None = None
+        self._last_end: Mark | None = None
+        self._totals_at_last_end = link_use.totals
+        self._reading = ReadingClock()
         self._step_seconds = 0.0  # the mean of the latest window that has a step
-        self._has_paused = False
+        self._pause = _Pause()
         self._had_paused = False  # in the step before
-        self._has_evaluated = False
         self._evaluating_steps: collections.deque[float] = collections.deque(maxlen=2)
         self.restart()
 
     def restart(self) -> None:
         self._begin = time.perf_counter()
-        self._earlier_use = dataclasses.replace(link_use)
         self._earlier_exchanges = self._exchange_seconds()
-        self._steps = 0
-        self._turns = 0
-        self._work_at_turns = collections.deque([link_use.work_seconds], maxlen=_MOST_KEPT_TURNS)
-        self._time_sum = StepTimeSum()
+        self._sums = _Sums()
 
     def note_pause(self, evaluates: bool) -> None:
-        self._has_paused = True
-        self._has_evaluated |= evaluates
+        self._pause = _Pause(True, evaluates or self._pause.evaluates)
 
     def _exchange_seconds(self) -> tuple[int, float, float]:
         agent = self._session.membership.agent
         return agent.exchange_seconds() if agent else (0, 0, 0)
 
-    def _script_seconds(self) -> float:
-        """Reads a clock that stands still during mixings, and while a site waits for others."""
-        agent = self._session.membership.agent
-        waited = agent.waited() if agent else link_use.waiting_seconds
-        return time.perf_counter() - waited - link_use.work_seconds
-
-    def _working_seconds(self) -> float:
-        agent = self._session.membership.agent
-        return time.perf_counter() - agent.waited() if agent else time.thread_time()
-
     @contextlib.contextmanager
     def mixing(self, has_trained: bool) -> Iterator[None]:
         """Encloses what follows the optimizer's update in each step."""
         session = self._session
-        mixes = session.engine.mixes()
-        if mixes and (stream := _device.stream(session.parameters.device)) is not None:
-            stream.synchronize()  # A turn would wait for the step's kernels anyway.
         if self._last_end is None:
             self.restart()
-        else:
-            self._add_step(self._script_seconds() - self._last_end, has_trained)
-        self._had_paused = self._has_paused
-        self._has_paused = False
-        self._has_evaluated = False
-        begin = time.perf_counter()
-        earlier_work = self._working_seconds()
         earlier_bytes = session.bytes_sent
-        yield
-        work = self._working_seconds() - earlier_work
-        waiting = time.perf_counter() - begin - work
-        link_use.add_mixing(work, waiting, session.bytes_sent - earlier_bytes)
-        if mixes:
-            self._turns += 1
-            self._work_at_turns.append(link_use.work_seconds)
-        self._last_end = self._script_seconds()
+        timer = SpanTimer()
+        with timer.timing(session):
+            yield
+        step = _Step(
+            training=self._last_end and Span(self._last_end, timer.span.begin, []),
+            mixing=timer.span,
+            bytes_sent=session.bytes_sent - earlier_bytes,
+            reads=self._reading.take(),
+            has_trained=has_trained,
+            mixes=session.engine.mixes(),
+            pause=self._pause,
+        )
+        self._last_end = timer.span.end
+        self._pause = _Pause()
+        # The queue is global, and must not keep the session alive.
+        book = functools.partial(_book_if_alive, weakref.ref(self), step, self._sums)
+        link_use.book_in_order(Booking(timer.span.has_passed, book))
 
-    def _add_step(self, seconds: float, has_trained: bool) -> None:
-        self._steps += 1
-        if self._had_paused or not self._has_paused:  # What happens in every step belongs to it.
-            self._time_sum.add(seconds, has_trained)
-            if self._time_sum.trained_steps:
-                self._step_seconds = self._time_sum.seconds_per_trained_step()
-            return
-        self._time_sum.skip()
-        if self._has_evaluated:
-            self._evaluating_steps.append(seconds - has_trained * self._step_seconds)
+    def book(self, step: _Step, sums: _Sums) -> None:
+        membership = self._session.membership
+        if step.training is None:
+            self._totals_at_last_end = link_use.totals
+        else:
+            self._add_training(step, step.training.times(), sums)
+        self._had_paused = step.pause.is_there
+        times = step.mixing.times()
+        if times.hidden_waiting:
+            membership.discount_waits(times.hidden_waiting)
+        link_use.add(LinkTotals(times.work, times.waiting, step.bytes_sent))
+        sums.link = sums.link.plus(link_use.totals.minus(self._totals_at_last_end))
+        self._totals_at_last_end = link_use.totals
+        if step.mixes:
+            sums.turns += 1
+            sums.work_at_turns.append(sums.link.work_seconds)
+
+    def _add_training(self, step: _Step, times: SpanTimes, sums: _Sums) -> None:
+        """Leaves out the mixings of other optimizers, and the waits for the link."""
+        others = link_use.totals.minus(self._totals_at_last_end)
+        seconds = times.work - others.work_seconds
+        if not self._session.membership.agent:
+            seconds -= others.waiting_seconds
+        sums.steps += 1
+        if self._had_paused or not step.pause.is_there:  # What happens in every step belongs to it.
+            sums.step_times.add(seconds, step.has_trained, step.reads)
+            if sums.step_times.trained_steps:
+                self._step_seconds = sums.step_times.seconds_per_trained_step()
+        elif step.pause.evaluates:
+            self._evaluating_steps.append(seconds - step.has_trained * self._step_seconds)
 
     def evaluation_ms(self) -> float:
         """Returns the shorter of the last two evaluations, each with its checkpoint."""
@@ -112,26 +150,30 @@ class TimingWindow:
     def is_complete(self, interval: int) -> bool:
         return (
             time.perf_counter() - self._begin >= _SHORTEST_SECONDS
-            and self._steps >= max(_FEWEST_STEPS, interval)
-            and self._time_sum.trained_steps >= _FEWEST_TRAINED_STEPS
-            and self._turns >= _FEWEST_TURNS
+            and self._sums.steps >= max(_FEWEST_STEPS, interval)
+            and self._sums.step_times.trained_steps >= _FEWEST_TRAINED_STEPS
+            and self._sums.turns >= _FEWEST_TURNS
         )
 
-    def times(self, schedule: AutoSchedule, may_idle: bool, total_steps: float) -> WorkerTimes:
+    def times(
+        self, schedule: AutoSchedule, may_idle: bool, total_steps: float, most_overlap_ms: float
+    ) -> WorkerTimes:
         """Returns the window's means."""
         choice = schedule.regular
         turns = choice.turns(self._session.facts.fragments)
-        intervals = self._turns / turns
+        intervals = self._sums.turns / turns
         step_ms = 1e3 * self._step_seconds
         # A busy machine stretches some turns, which a longer interval would not cure.
-        work_ms = 1e3 * statistics.median(b - a for a, b in itertools.pairwise(self._work_at_turns))
+        turn_ends = itertools.pairwise(self._sums.work_at_turns)
+        work_ms = 1e3 * statistics.median(later - earlier for earlier, later in turn_ends)
         if self._session.membership.agent:
             turn_ms = self._measured_turn_ms(schedule.latency_ms)
         else:
             # This lies toward the first measurement, so that a recovery is found by trying.
             transfer_ms = max(schedule.first_transfer_ms, schedule.transfer_ms / 2)
             guess_ms = schedule.latency_ms + transfer_ms / turns
-            turn_ms = self._inferred_turn_ms(choice.delay * step_ms, guess_ms)
+            hiding_ms = min(choice.delay * step_ms, most_overlap_ms)
+            turn_ms = self._inferred_turn_ms(hiding_ms, guess_ms)
         latency_ms = min(schedule.latency_ms, turn_ms)
         has_late_correction = choice.delay < choice.every_steps
         return WorkerTimes(
@@ -140,8 +182,8 @@ class TimingWindow:
             compression_ms=compression_ms_of(turns * max(0, work_ms), has_late_correction),
             latency_ms=latency_ms,
             exchange_ms=latency_ms + turns * (turn_ms - latency_ms),
-            exchange_mb=(link_use.bytes_sent - self._earlier_use.bytes_sent) / 1e6 / intervals,
-            may_idle=float(may_idle and not self._time_sum.is_limited_by_data()),
+            exchange_mb=self._sums.link.bytes_sent / 1e6 / intervals,
+            may_idle=float(may_idle and not self._sums.step_times.is_limited_by_data()),
             total_steps=total_steps,
         )
 
@@ -164,8 +206,12 @@ class TimingWindow:
 
     def _inferred_turn_ms(self, hiding_ms: float, guess_ms: float) -> float:
         """Needs a guess for a hidden exchange, whose end torch.distributed does not report."""
-        waited = link_use.waiting_seconds - self._earlier_use.waiting_seconds
-        waiting_ms = 1e3 * waited / self._turns
+        waiting_ms = 1e3 * self._sums.link.waiting_seconds / self._sums.turns
         if waiting_ms > _NOTABLE_WAIT * hiding_ms:
             return hiding_ms + waiting_ms
         return min(hiding_ms, guess_ms)
+
+
+def _book_if_alive(reference: "weakref.ref[TimingWindow]", step: _Step, sums: _Sums) -> None:
+    if (window := reference()) is not None:
+        window.book(step, sums)

@@ -1,6 +1,8 @@
 """What one worker has measured, and what the optimizers of its process have measured together."""
 
-import dataclasses
+import collections
+import operator
+from collections.abc import Callable
 from typing import NamedTuple
 
 
@@ -23,22 +25,53 @@ class WorkerTimes(NamedTuple):
         )
 
 
-@dataclasses.dataclass
-class LinkUse:
-    """What the exchanges of all optimizers in this process have taken, as they share its link."""
+class LinkTotals(NamedTuple):
+    """What the exchanges of all optimizers in this process have taken."""
 
-    probing_ms: float = 0  # It is no part of anybody's steps.
     work_seconds: float = 0
     waiting_seconds: float = 0
-    bytes_sent: int = 0
+    bytes_sent: float = 0
+
+    def plus(self, other: "LinkTotals") -> "LinkTotals":
+        return LinkTotals(*map(operator.add, self, other))
+
+    def minus(self, other: "LinkTotals") -> "LinkTotals":
+        return LinkTotals(*map(operator.sub, self, other))
+
+
+class Booking(NamedTuple):
+    """What is to be done with a mixing's times, once the GPU has made it."""
+
+    is_due: Callable[[], bool]
+    book: Callable[[], None]
+
+
+class LinkUse:
+    """The accounts that the optimizers of this process share, as they share its link."""
+
+    def __init__(self) -> None:
+        self.probing_ms = 0.0  # It is no part of anybody's steps.
+        self.totals = LinkTotals()
+        self._bookings: collections.deque[Booking] = collections.deque()
 
     def add_probe(self, ms: float) -> None:
         self.probing_ms += ms
 
-    def add_mixing(self, work_seconds: float, waiting_seconds: float, bytes_sent: int) -> None:
-        self.work_seconds += work_seconds
-        self.waiting_seconds += waiting_seconds
-        self.bytes_sent += bytes_sent
+    def add(self, more: LinkTotals) -> None:
+        self.totals = self.totals.plus(more)
+
+    def add_synchronization(self, waiting_seconds: float) -> None:
+        """Counts a wait of the script for the whole GPU, which has then made all mixings."""
+        self._book_those_due()
+        self.add(LinkTotals(waiting_seconds=waiting_seconds))
+
+    def book_in_order(self, booking: Booking) -> None:
+        self._bookings.append(booking)
+        self._book_those_due()
+
+    def _book_those_due(self) -> None:
+        while self._bookings and self._bookings[0].is_due():
+            self._bookings.popleft().book()
 
 
 link_use = LinkUse()

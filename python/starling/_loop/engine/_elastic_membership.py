@@ -60,6 +60,7 @@ class ElasticMembership(Membership, Communicator):
         self._was_alone = False  # in the last call, because the others did not count this site
         self._engine_members: Members | None = None
         self._comm: ProcessGroupCommunicator | None = None  # of a replay
+        self._hidden_wait_seconds = 0.0  # of the agent's waits
         self._offer = 0
         self.is_offer_common = False  # among the members of the last average
         self._source: int | None = None  # inside `copying_from`
@@ -333,11 +334,16 @@ class ElasticMembership(Membership, Communicator):
         if self._agent is not None:
             self._agent.excuse_waits()
 
+    def discount_waits(self, seconds: float) -> None:
+        if self._agent is not None:
+            self._agent.discount_waits(seconds)
+            self._hidden_wait_seconds += seconds
+
     def metrics(self) -> dict[str, float]:
         values = super().metrics()
         if self._agent is not None:
             values["is_member"] = int(not self.has_been_dropped)
-            values["waiting_seconds"] = self._agent.waited()
+            values["waiting_seconds"] = max(0, self._agent.waited() - self._hidden_wait_seconds)
             values["training_share"] = self._agent.training_share()
         return values
 

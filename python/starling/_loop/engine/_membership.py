@@ -136,6 +136,10 @@ class Membership(abc.ABC):
         """Leaves the waits so far out of the advice that a site gets about waiting."""
         return None
 
+    def discount_waits(self, seconds: float) -> None:
+        """Says that the GPU has still trained during so much of the site's latest waits."""
+        return None
+
     def metrics(self) -> dict[str, float]:
         return {"members": len(self.members)}
 

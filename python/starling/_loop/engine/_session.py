@@ -336,12 +336,20 @@ class Session:
         sum_over_shards = self.plan.sum_over_shards
         return value if sum_over_shards is None else sum_over_shards.total(value)
 
+    def sums_in_step(self, *values: float) -> list[float]:
+        """As `sum_in_worker`. With lanes it does not wait for the step's kernels."""
+        if self._lanes is not None:
+            by_process = self._lanes.executor.intra_group.gather(values)
+            return [float(sum(of_all)) for of_all in zip(*by_process, strict=True)]
+        sum_over_shards = self.plan.sum_over_shards
+        return [*values] if sum_over_shards is None else sum_over_shards.totals(values)
+
     def place_state(self, has_trained: bool) -> None:
         """Lets method="auto" move the outer state, before the step's update."""
         if self.plan.moves_state:
             with self.abort_on_error():
                 self._placement.before_update(self, has_trained, self.engine.mixes())
-        elif self._has_drained_to_host() and self.engine.mixes():
+        elif self.engine.mixes() and self._has_drained_to_host():
             with self.abort_on_error():
                 self.move_state(to_gpu=True)
 
@@ -377,8 +385,7 @@ class Session:
             return
         for control in self.stream_controls():
             if elements := range(*control.rows_to_measure(self.local_engine.steps())):
-                squares = self._row_squares.of_elements(elements, self.facts.offsets)
-                _row_squares.give_to(control, squares)
+                self._row_squares.give_elements_to(control, elements, self.facts.offsets)
 
     def name_of(self, worker: int) -> str:
         return f"worker {worker}" if self.options.site is None else f"site {worker}"

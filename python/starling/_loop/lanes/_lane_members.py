@@ -142,6 +142,10 @@ class LaneMembers(LaneObserver):
         for agent in self._agents:
             agent.excuse_waits()
 
+    def discount_waits(self, seconds: float) -> None:
+        for agent in self._agents:
+            agent.discount_waits(seconds)
+
     def set_properties(self, properties: Sequence[Property]) -> None:
         for agent in self._agents:
             agent.set_properties(properties)

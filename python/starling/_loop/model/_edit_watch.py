@@ -15,8 +15,8 @@ _LEAST_CHANGE = 1e-5  # of a tensor's norm; less is rounding, as from a perturba
 
 
 def _norms(parameters: Parameters) -> torch.Tensor:
-    tensors = map(local, parameters.params)
-    return torch.stack([torch.linalg.vector_norm(one, dtype=parameters.dtype) for one in tensors])
+    tensors = [local(parameter).detach() for parameter in parameters.params]
+    return torch.stack(_torch_internals.norms(tensors, parameters.dtype))
 
 
 def _versions(parameters: Parameters) -> int:

@@ -32,7 +32,7 @@ class InPlaceParameters(CopiedParameters):
         size = self._size * torch.finfo(self._engine_dtype).bits // 8
         scattered = _device.Scattered(self._engine_dtype, self._parts)
         self.addresses = (
-            _device.register_provider(size, lambda: scattered),
+            _device.register_scattered(size, scattered),
             _device.register_provider(size, self._provider("g")),
         )
 

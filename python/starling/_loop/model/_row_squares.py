@@ -34,11 +34,29 @@ def rows_within(elements: range, offset: int, tensor: torch.Tensor, rows: range)
     return rows[first:stop]
 
 
-def give_to(control: _engine.StreamControl, parts: Sequence[torch.Tensor]) -> None:
-    """Hands the row squares of consecutive tensors to an engine, in one copy from the GPU."""
-    if parts:
-        squares = torch.cat([*parts]).to("cpu", torch.float32)
-        control.set_row_squares(squares.data_ptr(), len(squares))
+def give_to(
+    control: _engine.StreamControl,
+    parts: Sequence[torch.Tensor],
+    divisors: Sequence[float] = (),
+) -> None:
+    """Hands the row squares of consecutive tensors to an engine, which waits for them last.
+
+    The host divides each part by its divisor, if there are any.
+    """
+    if not parts:
+        return
+    counts = [len(part) for part in parts]
+    joined = torch.cat([*parts]) if len(parts) > 1 else parts[0]
+    download = _batches.Download(joined.float())
+    squares = torch.empty(sum(counts), dtype=torch.float32, device="cpu")
+
+    def await_address() -> int:
+        squares.copy_(download.result())
+        if divisors:
+            _torch_internals.for_each("div_", [*squares.split(counts)], [*divisors])
+        return squares.data_ptr()
+
+    control.set_row_squares(await_address, len(squares))
 
 
 def _as_matrix(tensor: torch.Tensor, rows: range) -> torch.Tensor:
@@ -78,12 +96,18 @@ def _bias_corrections(moments: Sequence[_Moments]) -> list[float]:
 
 
 def _mean_squares(moments: Sequence[_Moments]) -> list[torch.Tensor]:
-    """On a GPU, matrices of one width and type are reduced together."""
+    """On a GPU, matrices of one width and type are reduced together.
+
+    A result may share the optimizer's memory.
+    """
     kinds: dict[object, list[int]] = {}
+    found: dict[int, torch.Tensor] = {}
     for index, (matrix, is_squared, *_) in enumerate(moments):
+        if is_squared and matrix.shape[1] == 1:
+            found[index] = matrix[:, 0].float()
+            continue
         kind = matrix.shape[1], matrix.dtype, is_squared
         kinds.setdefault(kind if _device.is_gpu(matrix.device) else index, []).append(index)
-    found: dict[int, torch.Tensor] = {}
     for indices in kinds.values():
         for slab in _batches.slabs(indices, lambda i: moments[i].matrix.numel(), _device.chunk()):
             matrices = [moments[index].matrix for index in slab]
@@ -136,20 +160,30 @@ class RowSquares:
                 return _Moments(_as_matrix(moment, rows), is_squared=False)
         return self._unknown(rows)
 
+    def _uncorrected(
+        self, wanted: Sequence[tuple[torch.Tensor, range]]
+    ) -> tuple[list[torch.Tensor], list[float]]:
+        """Returns the mean squares, and their divisors."""
+        moments = [self._moments(parameter, rows) for parameter, rows in wanted]
+        squares = [one.to(self._parameters.device) for one in _mean_squares(moments)]
+        return squares, _bias_corrections(moments)
+
     def of_rows(self, wanted: Sequence[tuple[torch.Tensor, range]]) -> list[torch.Tensor]:
         """Takes parameters, each with rows of this process's shard. What is unknown gives NaN."""
         if not wanted:
             return []
-        moments = [self._moments(parameter, rows) for parameter, rows in wanted]
-        squares = [one.to(self._parameters.device) for one in _mean_squares(moments)]
-        _torch_internals.for_each("div_", squares, _bias_corrections(moments))
+        parts, divisors = self._uncorrected(wanted)
+        squares = [*torch.cat(parts).split([*map(len, parts)])]
+        _torch_internals.for_each("div_", squares, divisors)
         return squares
 
-    def of_elements(self, elements: range, offsets: Sequence[int]) -> list[torch.Tensor]:
-        """Returns them for a range of the flat vector, whose tensors begin at `offsets`."""
+    def give_elements_to(
+        self, control: _engine.StreamControl, elements: range, offsets: Sequence[int]
+    ) -> None:
+        """Takes a range of the flat vector, whose tensors begin at `offsets`."""
         if elements not in self._rows_of_turns:
             self._rows_of_turns[elements] = self._rows_among(elements, offsets)
-        return self.of_rows(self._rows_of_turns[elements])
+        give_to(control, *self._uncorrected(self._rows_of_turns[elements]))
 
     def _rows_among(
         self, elements: range, offsets: Sequence[int]

@@ -1,13 +1,16 @@
 """Adds up norms and tokens over the processes of one worker."""
 
 import math
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 import torch
 import torch.distributed as dist
 
+from starling._comm import _waits
 from starling._comm._worker_mesh import ranks_of
 from starling._errors import ConfigError
+from starling._gpu import _batches
 from starling._loop.model._parameters import Parameters, is_sharded
 
 if TYPE_CHECKING:
@@ -50,14 +53,20 @@ class SumOverShards:
     def __call__(self, squares: float, tokens: float | None) -> tuple[float, float]:
         if tokens is None and not self._is_sharded:
             return squares, 0
-        sums = torch.tensor([squares, tokens or 0], dtype=torch.float64, device="cpu")
+        all_squares, all_tokens = self.totals([squares, tokens or 0])
+        return all_squares / self._replica_count, all_tokens
+
+    def totals(self, values: Sequence[float]) -> list[float]:
+        """Returns the sums of any numbers over the worker's processes."""
+        sums = torch.tensor(values, dtype=torch.float64, device="cpu")
         for group in self._groups:
-            local_sums = sums if "gloo" in str(dist.get_backend(group)) else sums.to(self._device)
+            is_on_host = "gloo" in str(dist.get_backend(group))
+            local_sums = sums if is_on_host else _batches.upload(sums, self._device)
             parts = [torch.empty_like(local_sums) for _ in range(dist.get_world_size(group))]
-            dist.all_gather(parts, local_sums, group)  # An all-reduce would add in any order.
+            with _waits.waiting():
+                dist.all_gather(parts, local_sums, group)  # An all-reduce would add in any order.
             sums = torch.stack(parts).cpu().sum(0)
-        return sums[0].item() / self._replica_count, sums[1].item()
+        return sums.tolist()
 
     def total(self, value: float) -> float:
-        """Returns the sum of any number over the worker's processes."""
-        return self(0, value)[1]
+        return self.totals([value])[0]

@@ -10,11 +10,12 @@ import torch
 
 from starling import _torch_internals
 from starling._errors import RunError
+from starling._gpu._instants import Instant
 from starling._loop.model import _hooks
 from starling._loop.replicas._buckets import ONE_BUCKET, Bucket, BucketSizes, assign
 from starling._loop.replicas._group import ReplicaGroup
 from starling._loop.replicas._status import Posted
-from starling._loop.replicas._wait_meter import Instant, WaitMeter
+from starling._loop.replicas._wait_meter import WaitMeter
 
 if TYPE_CHECKING:
     from torch.utils.hooks import RemovableHandle

@@ -6,9 +6,8 @@ from typing import NamedTuple
 
 import torch
 
-from starling._gpu import _device
-
-Instant = float | torch.cuda.Event
+from starling._gpu import _instants
+from starling._gpu._instants import Instant, elapsed_ms
 
 
 class StepTimes(NamedTuple):
@@ -38,14 +37,6 @@ class _Step(NamedTuple):
     reductions: list[_Reduction]
 
 
-def elapsed_ms(begin: Instant, end: Instant) -> float:
-    if isinstance(begin, float):
-        assert isinstance(end, float)
-        return 1e3 * (end - begin)
-    assert not isinstance(end, float)
-    return float(begin.elapsed_time(end))
-
-
 class WaitMeter:
     """Collects the instants of the steps, and reports each step once the device has made it."""
 
@@ -64,12 +55,7 @@ class WaitMeter:
         self._steps.clear()
 
     def now(self) -> Instant:
-        stream = _device.stream(self._device) if self.is_on else None
-        if stream is None:
-            return time.perf_counter()
-        event: torch.cuda.Event = getattr(torch, self._device.type).Event(enable_timing=True)
-        event.record(stream)
-        return event
+        return _instants.now(self._device) if self.is_on else time.perf_counter()
 
     def add_reduction(self, first_bucket: Instant, last_gradient: Instant) -> None:
         """Is called when the mean has arrived."""
@@ -87,10 +73,7 @@ class WaitMeter:
         self._reductions = []
 
     def take_oldest(self) -> StepTimes:
-        if not self._steps:
-            return StepTimes()
-        end = self._steps[0].end
-        if not isinstance(end, float) and not end.query():
+        if not self._steps or not _instants.has_passed(self._steps[0].end):
             return StepTimes()
         number, begin, end, reductions = self._steps.popleft()
         return StepTimes(
