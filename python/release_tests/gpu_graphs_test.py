@@ -1,20 +1,19 @@
-"""CUDA graphs. The emulator records none, so these tests set the marks that torch leaves."""
+"""CUDA graphs, which the emulator replays on the addresses of their capture."""
 
 import unittest
-import warnings
-from unittest import mock
 
 import gpus  # noqa: F401
 
 # isort: split
 import starling
 import torch
+import torch.distributed as dist
 from apis import told
 from workers import assert_same, loss, net, on, train
 
 
 def capturing():
-    return mock.patch("torch.cuda.is_current_stream_capturing", return_value=True)
+    return torch.cuda.graph(torch.cuda.CUDAGraph())
 
 
 def mark_as_graphed(module):
@@ -27,15 +26,24 @@ def mark_as_graphed(module):
     module.forward = forward
 
 
-def graph_without_recording(module):
-    """Runs torch's make_graphed_callables, and returns a mock that counts the graphs' replays."""
-    sample = torch.ones(6, 5, dtype=torch.float64, device="cuda")
-    with (
-        mock.patch("torch.cuda.CUDAGraph") as graph_class,
-        mock.patch("torch.cuda.graph"),
-    ):
-        torch.cuda.make_graphed_callables(module, (sample,))
-    return graph_class.return_value.replay
+def make_graphed(module):
+    torch.cuda.make_graphed_callables(module, (torch.ones(6, 5, dtype=torch.float64).cuda(),))
+
+
+def capture_step(model, optimizer):
+    """Returns a function that replays a whole step, and one that makes the same step eagerly."""
+    batch = torch.full((6, 5), 1.0 + dist.get_rank(), dtype=torch.float64).cuda()
+
+    def step():
+        optimizer.zero_grad(set_to_none=False)
+        model(batch).square().mean().backward()
+        optimizer.step()
+
+    graph = torch.cuda.CUDAGraph()
+    torch.cuda.synchronize()
+    with torch.cuda.graph(graph):
+        step()
+    return graph.replay, step
 
 
 def started(module, method, **options):
@@ -56,14 +64,22 @@ class CapturedStepTest(unittest.TestCase):
             optimizer.step()  # The refusal has lost nothing.
 
     @on(2)
-    def test_all_reduce_is_captured_in_silence_and_gossip_with_a_warning(self):
-        model, optimizer = started(net(), "methods/allreduce")
-        with capturing(), warnings.catch_warnings():
-            warnings.simplefilter("error")
-            train(model, optimizer, range(2, 3))
+    def test_replays_of_all_reduce_equal_its_eager_steps(self):
+        models = []
+        for replays in True, False:
+            model, optimizer = started(net(), "methods/allreduce")
+            with told(None):
+                replay, step = capture_step(model, optimizer)
+            for _ in range(3):
+                (replay if replays else step)()
+            models.append(model)
+        assert_same(*models, 0)
+
+    @on(2)
+    def test_gossip_is_captured_with_a_warning(self):
         model, optimizer = started(net(), "methods/gossip")
-        with capturing(), told("repeat this step's peers"):
-            train(model, optimizer, range(2, 3))
+        with told("repeat this step's peers"):
+            capture_step(model, optimizer)
 
 
 class GraphedModuleTest(unittest.TestCase):
@@ -71,32 +87,29 @@ class GraphedModuleTest(unittest.TestCase):
     def test_it_is_refused_in_place_of_its_first_replay_after_the_weights_have_moved(self):
         for method in "methods/diloco", "auto":
             module = net()
-            replay = graph_without_recording(module[0])
+            make_graphed(module[0])
             with self.assertRaisesRegex(starling.RunError, "module 0 is a CUDA graph"):
                 started(module, method)
-            replay.assert_not_called()
 
     @on(2)
     def test_one_that_is_graphed_in_the_other_mode_trains_until_that_mode_runs(self):
         for method in "methods/diloco", "auto":
             module = net().eval()
-            replay = graph_without_recording(module[0])
+            make_graphed(module[0])
             model, _ = started(module.train(), method)
             assert_same(model, started(net(), method)[0], 0)
             with self.assertRaisesRegex(starling.RunError, "module 0 is a CUDA graph"):
                 loss(model.eval(), 2)
-            replay.assert_not_called()
 
     @on(1)
     def test_one_that_is_graphed_in_both_modes_is_refused_in_both(self):
         module = net()
-        replays = [graph_without_recording(module[0].train(mode)) for mode in (True, False)]
+        for mode in True, False:
+            make_graphed(module[0].train(mode))
         model = starling.DataParallel(module, method="methods/diloco")
         for mode in True, False:
             with self.assertRaisesRegex(starling.RunError, "module 0 is a CUDA graph"):
                 loss(model.train(mode), 0)
-        for replay in replays:
-            replay.assert_not_called()
 
     @on(2)
     def test_one_whose_replay_cannot_be_found_is_refused_before_its_weights_move(self):
@@ -109,16 +122,19 @@ class GraphedModuleTest(unittest.TestCase):
             self.assertEqual([p.data_ptr() for p in module.parameters()], addresses)
 
     @on(2)
-    def test_one_that_is_graphed_later_keeps_its_addresses(self):
+    def test_one_that_is_graphed_later_trains_as_it_does_without_a_graph(self):
         for method in "methods/diloco", "auto":
-            module = net()
-            model = starling.DataParallel(module, method=method)
-            optimizer = torch.optim.SGD(model.parameters(), 0.01)
-            mark_as_graphed(module[0])
-            addresses = [parameter.data_ptr() for parameter in module.parameters()]
-            train(model, optimizer, range(12))
-            model.average()
-            self.assertEqual([p.data_ptr() for p in module.parameters()], addresses)
+            models = []
+            for is_graphed in True, False:
+                module = net()
+                model = starling.DataParallel(module, method=method)
+                optimizer = torch.optim.SGD(model.parameters(), 0.01)
+                if is_graphed:
+                    make_graphed(module[0])
+                train(model, optimizer, range(12))
+                model.average()
+                models.append(model)
+            assert_same(*models, 0)
 
 
 if __name__ == "__main__":

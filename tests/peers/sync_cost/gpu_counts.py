@@ -26,13 +26,14 @@ def main():
     parser.add_argument("--method", default="auto")
     parser.add_argument("--interval", type=int, default=2)
     parser.add_argument("--gpus", type=int, default=1, help="of a site")
+    parser.add_argument("--gpt2", action="store_true", help="takes its 124 M parameters instead")
     parser.add_argument("--fsdp", action="store_true")
     parser.add_argument("--bfloat16", action="store_true")
     parser.add_argument("--offload", action=argparse.BooleanOptionalAction)
     args = parser.parse_args()
     warnings.simplefilter("ignore")
     setup = sync_counts.Setup(
-        sync_counts.tiny_llama(),
+        sync_counts.gpt2() if args.gpt2 else sync_counts.tiny_llama(),
         args.method,
         args.interval,
         args.gpus,
@@ -40,12 +41,13 @@ def main():
         dtype=torch.bfloat16 if args.bfloat16 else torch.float32,
         offload=args.offload,
         has_adam=True,
+        first_step=32,
     )
     counts = sync_counts.count(setup)
     print(
         f"{counts['operations']} launches, {counts['host_waits']} host waits and "
         f"{counts['nccl_kernels']} NCCL kernels. Bytes per parameter: "
-        f"{counts['blocking_bytes']:.2f} in blocking copies, {counts['device_bytes']:.0f} of "
+        f"{counts['awaited_bytes']:.2f} in blocking copies, {counts['device_bytes']:.0f} of "
         f"traffic in GPU memory, and {counts['held_bytes']:.1f} held there."
     )
 
