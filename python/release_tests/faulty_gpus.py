@@ -41,9 +41,12 @@ class Bfloat16IsTruncated(Defect):
             source = (source.view(torch.int32) & -(1 << 16)).view(torch.float32)
         return copy(target, source, **options)
 
-    def on_mul(self, multiply: _Function, *arguments: Any, out: Tensor | None = None) -> Any:
-        product = multiply(*arguments)
-        return product if out is None else self.on_copy_(torch.Tensor.copy_, out, product)
+    def on_mul(self, operation: _Function, *arguments: Any, **options: Any) -> Any:
+        out = options.pop("out", None)
+        result = operation(*arguments, **options)
+        return result if out is None else self.on_copy_(Tensor.copy_, out, result)
+
+    on_add = on_mul
 
 
 class UploadsAreLost(Defect):
