@@ -98,7 +98,7 @@ starling_library(
 )
 
 # auto's chooser changes often. In a batch, an edit would link again every program that uses this folder.
-starling_library(name = "step_speedup", batched = False)
+starling_library(name = "step_speedup", batched = False, deps = ["//core:outer_momentum"])
 
 starling_library(
     name = "interval_choice",

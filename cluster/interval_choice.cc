@@ -22,6 +22,9 @@ constexpr double kRoundingOffset = 0.25;
 
 constexpr int64_t kFewestMixings = 4;  // in a run whose length is known
 
+// Nothing hides the four exchanges of the first measurement, or the final average of five bits.
+constexpr double kExchangesAtEdges = 9;
+
 // A job with its method, and the limits of the interval.
 struct IntervalProblem {
   const JobMeasurement& job;
@@ -75,11 +78,15 @@ double IntervalMs(const IntervalProblem& problem, const Pace& pace, const Timing
   const int64_t turns = CountTurns(problem.recipe.fragments, timing.interval, timing.delay);
   const double hiding_ms =
       std::min(static_cast<double>(timing.delay) * pace.step_ms, problem.job.most_overlap_ms);
+  const double steps_per_turn = static_cast<double>(timing.interval) / static_cast<double>(turns);
   const auto waiting_ms = [&](int64_t fragments) {
     const double share =
         static_cast<double>(fragments) / static_cast<double>(problem.recipe.fragments);
     const double turn_ms = slowdown * pace.link.Ms(share * problem.recipe.exchange_mb);
-    return std::max(0.0, turn_ms - hiding_ms);
+    // A worker may lead by the time that the exchange leaves, which evens out more of the jitter.
+    const double slack_steps = std::max(0.0, hiding_ms - turn_ms) / pace.step_ms;
+    const double jitter_ms = steps_per_turn * problem.job.jitter_ms / (1 + slack_steps);
+    return std::max(0.0, turn_ms - hiding_ms) + jitter_ms;
   };
   const int64_t fewest = problem.recipe.fragments / turns;
   const int64_t larger_turns = problem.recipe.fragments % turns;
@@ -87,15 +94,25 @@ double IntervalMs(const IntervalProblem& problem, const Pace& pace, const Timing
                           static_cast<double>(larger_turns) * waiting_ms(fewest + 1);
   const double sweeps = timing.delay < timing.interval ? 1 + kLateCorrectionCost : 1;
   return static_cast<double>(timing.interval) * pace.step_ms + waits_ms +
-         sweeps * problem.recipe.compression_ms;
+         sweeps * problem.recipe.compression_ms +
+         static_cast<double>(turns) * problem.recipe.turn_ms;
+}
+
+// Returns what the start and the final average add to each step of the run.
+double EdgesMsPerStep(const IntervalProblem& problem, const Pace& pace) {
+  if (problem.recipe.revision < 2 || problem.job.run_steps == 0) return 0;
+  const double exchange_ms = pace.link.Ms(problem.recipe.exchange_mb);
+  return kExchangesAtEdges * exchange_ms / static_cast<double>(problem.job.run_steps);
 }
 
 double Speedup(const IntervalProblem& problem, const Pace& pace, const Timing& timing,
                double slowdown) {
-  const double alone_ms = static_cast<double>(timing.interval) * problem.job.FastestStepMs();
+  const auto steps = static_cast<double>(timing.interval);
+  const double alone_ms = steps * problem.job.FastestStepMs();
+  const double edges_ms = steps * EdgesMsPerStep(problem, pace);
   return StepSpeedup(pace.workers, timing.interval, timing.delay, problem.job.run_steps,
                      problem.recipe.revision) *
-         alone_ms / IntervalMs(problem, pace, timing, slowdown);
+         alone_ms / (IntervalMs(problem, pace, timing, slowdown) + edges_ms);
 }
 
 Timing TimingByCompressionShare(const IntervalProblem& problem, const Pace& pace) {

@@ -27,6 +27,7 @@ struct LocalSteps {
   int revision = 2;           // of overlapped_diloco's rule, as in step_speedup.h
   int64_t delay = 0;          // These two are 0 unless the user has set them.
   int64_t interval = 0;
+  double turn_ms = 0;  // the work that each turn adds to `compression_ms`, whatever it sends
 };
 
 // A choice with its predictions. Goodput is the steps that the workers train in a given time, over
@@ -38,7 +39,8 @@ struct IntervalChoice {
   double step_ms = 0;              // with the waits and the compression
   double goodput = 0;
 
-  // The time that the fastest worker alone needs for the same loss, over the time taken.
+  // The time that the fastest worker alone needs for the same loss, over the time taken. From
+  // revision 2 on, that includes the start and the final average of a run whose length is known.
   double speedup = 0;
 };
 

@@ -63,6 +63,56 @@ TEST(IntervalChoice, DilutesAnExchangeForWhichTheScriptWaits) {
   }
 }
 
+// Steps of 100 ms, and an exchange that takes a tenth of one.
+Problem FastStreaming() {
+  Problem problem = TwoSitesAt(1e5);
+  problem.step_ms = {100, 100};
+  problem.fragments = 16;
+  problem.run_steps = 20000;
+  return problem;
+}
+
+TEST(IntervalChoice, LengthensTheDelayOnlyForMuchJitter) {
+  Problem problem = FastStreaming();
+  problem.jitter_ms = 3;
+  EXPECT_EQ(Choose(problem).delay, 1);
+  EXPECT_NEAR(Choose(problem).goodput, 100 / (100 + 3 / 1.9), 1e-3);
+  problem.jitter_ms = 40;
+  EXPECT_GT(Choose(problem).delay, 2);
+}
+
+TEST(IntervalChoice, ALongerIntervalAloneDoesNotDiluteTheCostOfTurns) {
+  Problem problem = FastStreaming();
+  problem.turn_ms = 25;
+  const std::vector<int> all_steps = {kIdlePeriod, kIdlePeriod};
+  EXPECT_DOUBLE_EQ(PredictInterval(problem, problem, 2, 1, all_steps).goodput, 0.8);
+  EXPECT_DOUBLE_EQ(PredictInterval(problem, problem, 16, 1, all_steps).goodput, 0.8);
+  EXPECT_GT(Choose(problem).delay, 2);
+}
+
+TEST(IntervalChoice, TheStartAndTheFinalAverageCountInTheSpeedUpOfAKnownRun) {
+  Problem problem = TwoSitesAt(12.5);
+  const IntervalChoice choice = Choose(problem);
+  const double worth = StepSpeedup(2, choice.interval, choice.delay, 400, /*revision=*/2);
+  EXPECT_DOUBLE_EQ(choice.goodput, 1);
+  EXPECT_NEAR(choice.speedup, worth * 1200 / (1200 + 9 * 80), 1e-9);
+}
+
+TEST(StepSpeedup, ADelayThatSwitchesTheMomentumOffCostsWhatWasMeasured) {
+  const auto share_kept = [](int64_t delay, int revision) {
+    return StepSpeedup(2, 16, delay, 2000, revision) / StepSpeedup(2, 16, 2, 2000, revision);
+  };
+  EXPECT_NEAR(share_kept(4, /*revision=*/2), 1.52 / 1.79, 0.02);
+  EXPECT_NEAR(share_kept(8, /*revision=*/2), 1.47 / 1.79, 0.03);
+  EXPECT_GT(share_kept(4, /*revision=*/1), 0.97);  // Sites of release 0.6.0 choose by this.
+}
+
+TEST(StepSpeedup, ItsRangeWidensWithTheWorkersAndEndsAtTheirGoodput) {
+  EXPECT_DOUBLE_EQ(RangeOfSpeedup(1.5, 2, 1).high, 1.8);
+  EXPECT_DOUBLE_EQ(RangeOfSpeedup(1.5, 2, 0.8).high, 1.6);
+  EXPECT_LT(RangeOfSpeedup(1.5, 16, 1).low, RangeOfSpeedup(1.5, 2, 1).low);
+}
+
 TEST(IntervalChoice, GivesFragmentsAsManyTurnsAsTheLatencyAllows) {
   Problem problem = TwoSitesAt(12.5);  // The exchange takes 26.7 steps.
   problem.fragments = 16;

@@ -32,6 +32,9 @@ struct JobMeasurement {
   // that synchronizes the whole GPU.
   double most_overlap_ms = std::numeric_limits<double>::infinity();
 
+  // How long a step would wait because the workers are late by turns, if none could ever lead.
+  double jitter_ms = 0;
+
   double FastestStepMs() const;
   double SlowestStepMs() const;
 

@@ -4,6 +4,8 @@
 #include <cmath>
 #include <iterator>
 
+#include "core/outer_momentum.h"
+
 namespace starling {
 namespace {
 
@@ -27,8 +29,18 @@ constexpr double kLongestMeasuredRun = 4096;
 // were thus a sixteenth of an interval late, or one step.
 constexpr int64_t kTurnsOfMeasuredRuns = 16;
 
-// Each further step of lateness costs as much as two steps more in the interval.
-constexpr double kCostOfLateness = 2;
+// Each further step of lateness costs as much as so many steps more in the interval.
+constexpr double kCostOfLatenessInRevision1 = 2;
+constexpr double kCostOfLateness = 4;
+
+// Lateness also limits the outer momentum. The worth falls with this power of the lost gain.
+constexpr double kExponentOfMomentum = 1.0 / 3;
+constexpr double kMostMomentumGain = 2.5;  // that of methods/slow_link
+
+// The measured speed-ups over the expected ones have stayed within these (README.md).
+constexpr double kHighestRatio = 1.2;
+constexpr double kLowestRatio = 0.95;
+constexpr double kExponentOfLowestRatio = -0.2;  // on the workers
 
 // These are fitted to the runs of revision 2 with up to 16 workers (README.md). Each worker beyond
 // the third adds an overhead, which has a fixed part and one that grows with the interval.
@@ -48,11 +60,12 @@ double ExponentAt(double interval) {
 }
 
 // Returns the interval that loses as much in a measured run.
-double EffectiveInterval(int64_t interval, int64_t delay, int64_t run_steps) {
+double EffectiveInterval(int64_t interval, int64_t delay, int64_t run_steps,
+                         double cost_of_lateness) {
   const int64_t usual_delay = (interval + kTurnsOfMeasuredRuns - 1) / kTurnsOfMeasuredRuns;
   const auto lateness = static_cast<double>(std::max<int64_t>(delay - usual_delay, 0));
   const double steps = run_steps > 0 ? static_cast<double>(run_steps) : kTableSteps;
-  const double effective_interval = (static_cast<double>(interval) + kCostOfLateness * lateness) *
+  const double effective_interval = (static_cast<double>(interval) + cost_of_lateness * lateness) *
                                     kTableSteps / std::min(steps, kLongestMeasuredRun);
   return std::max(effective_interval, kSpeedupTable[0].interval);
 }
@@ -65,14 +78,33 @@ double CapForManyWorkers(double workers, double effective_interval) {
   return workers / (1 + further_workers * overhead);
 }
 
+double MomentumGain(double workers, double interval, double delay) {
+  const double useful = UsefulMomentumGain(workers, interval, /*inner_is_sgd=*/false);
+  return std::min({useful, StableMomentumGain(interval, delay), kMostMomentumGain});
+}
+
+double FactorForLostMomentum(double workers, int64_t interval, int64_t delay) {
+  const auto steps = static_cast<double>(interval);
+  const double on_time = MomentumGain(workers, steps, 1);
+  const double late = MomentumGain(workers, steps, static_cast<double>(delay));
+  return std::pow(late / on_time, kExponentOfMomentum);
+}
+
 }  // namespace
 
 double StepSpeedup(double workers, int64_t interval, int64_t delay, int64_t run_steps,
                    int revision) {
-  const double effective_interval = EffectiveInterval(interval, delay, run_steps);
+  const double cost_of_lateness = revision < 2 ? kCostOfLatenessInRevision1 : kCostOfLateness;
+  const double effective_interval = EffectiveInterval(interval, delay, run_steps, cost_of_lateness);
   const double speedup = std::pow(workers, ExponentAt(effective_interval));
   if (revision < 2) return speedup;
-  return std::min(speedup, CapForManyWorkers(workers, effective_interval));
+  return std::min(speedup, CapForManyWorkers(workers, effective_interval)) *
+         FactorForLostMomentum(std::max(workers, 1.0), interval, delay);
+}
+
+SpeedupRange RangeOfSpeedup(double expected, double workers, double goodput) {
+  const double low = expected * kLowestRatio * std::pow(workers, kExponentOfLowestRatio);
+  return {low, std::max(expected, std::min(expected * kHighestRatio, workers * goodput))};
 }
 
 double StepSpeedupOfAllReduce(double workers) { return std::pow(workers, kAllReduceExponent); }

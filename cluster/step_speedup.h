@@ -18,6 +18,14 @@ double StepSpeedup(double workers, int64_t interval, int64_t delay, int64_t run_
 
 double StepSpeedupOfAllReduce(double workers);
 
+// Where the speed-up of another task may lie, if its learning rate suits all workers' batch.
+struct SpeedupRange {
+  double low = 0;
+  double high = 0;
+};
+
+SpeedupRange RangeOfSpeedup(double expected, double workers, double goodput);
+
 }  // namespace starling
 
 #endif  // CLUSTER_STEP_SPEEDUP_H_

@@ -28,6 +28,8 @@ starling_library(name = "digest", srcs = [])
 
 starling_library(name = "turns", srcs = [])
 
+starling_library(name = "outer_momentum", srcs = [])
+
 starling_library(name = "layout", visibility = ["//visibility:public"], deps = [":digest"])
 
 starling_test(name = "layout_test", deps = [":layout"])

@@ -32,6 +32,7 @@ JobMeasurement MeasurementOf(py::handle given) {
   Read(given, "model_mb", &job.model_mb);
   Read(given, "run_steps", &job.run_steps);
   Read(given, "most_overlap_ms", &job.most_overlap_ms);
+  Read(given, "jitter_ms", &job.jitter_ms);
   if (!given.attr("buckets").is_none()) {
     Read(given.attr("buckets"), "overlap_share", &job.overlap_share);
     Read(given.attr("buckets"), "last_bucket_share", &job.last_bucket_share);
@@ -51,6 +52,7 @@ LocalSteps LocalStepsOf(py::handle given) {
   Read(given, "revision", &recipe.revision);
   Read(given, "delay", &recipe.delay);
   Read(given, "interval", &recipe.interval);
+  Read(given, "turn_ms", &recipe.turn_ms);
   return recipe;
 }
 
@@ -82,6 +84,7 @@ void BindIntervals(py::module_& module) {
       .def_readonly("interval", &IntervalChoice::interval)
       .def_readonly("delay", &IntervalChoice::delay)
       .def_readonly("trained_steps", &IntervalChoice::trained_steps)
+      .def_readonly("step_ms", &IntervalChoice::step_ms)
       .def_readonly("goodput", &IntervalChoice::goodput)
       .def_readonly("speedup", &IntervalChoice::speedup);
 }
@@ -102,6 +105,10 @@ void BindMethods(py::module_& module) {
       .def("predict", [](const BoundCandidate& candidate, py::handle job) {
         return candidate.predict(MeasurementOf(job));
       });
+  module.def("range_of_speedup", [](double expected, double workers, double goodput) {
+    const SpeedupRange range = RangeOfSpeedup(expected, workers, goodput);
+    return std::pair(range.low, range.high);
+  });
   module.def("all_reduce_candidate",
              [] { return BoundCandidate{AllReduceCandidate(kExactMethod, 1, 0)}; });
   module.def("local_steps_candidate", [](py::handle recipe) {

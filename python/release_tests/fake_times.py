@@ -23,6 +23,7 @@ def pretend(exchange_steps: float, slowness: float = 1, compression_steps: float
         )
 
     _window.TimingWindow.lead_ms = lambda *_: 0  # type: ignore[method-assign]
+    _window.TimingWindow.waiting_ms = lambda _: 0  # type: ignore[method-assign, assignment]
     StepTimer._of_process = times  # type: ignore[method-assign, assignment]
 
 

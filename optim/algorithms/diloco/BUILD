@@ -62,6 +62,7 @@ plugin_library(
         "//comm:communicator",
         "//core:buffer",
         "//core:layout",
+        "//core:outer_momentum",
         "//core:state",
         "//core:status",
         "//core/config:resolve",

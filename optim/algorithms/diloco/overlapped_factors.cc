@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cmath>
 
+#include "core/outer_momentum.h"
+
 namespace starling {
 namespace {
 
@@ -41,11 +43,8 @@ OverlapFactors WithScaledProgress(const OverlappedDilocoConfig& config,
 OverlapFactors WithScaledLr(const OverlappedDilocoConfig& config, const OverlapSetting& setting) {
   const double workers = setting.workers;
   const double interval = setting.interval;
-  // The gain is the factor 1 / (1 - mu), by which momentum lengthens steps that persist.
-  const double root_of_batches = std::sqrt(workers * interval);
-  const double useful_gain =
-      std::clamp(root_of_batches / (setting.inner_is_sgd ? 2 : 4), 1.0, workers);
-  const double stable_gain = std::max(1.0, interval / (4 * setting.steps_in_flight));
+  const double useful_gain = UsefulMomentumGain(workers, interval, setting.inner_is_sgd);
+  const double stable_gain = StableMomentumGain(interval, setting.steps_in_flight);
   const double gain = std::min({useful_gain, stable_gain, 1 / (1 - config.outer_momentum())});
 
   OverlapFactors factors;

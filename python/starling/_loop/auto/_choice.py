@@ -16,6 +16,10 @@ def compression_ms_of(work_ms: float, has_late_correction: bool) -> float:
     return work_ms / (1 + _engine.LATE_CORRECTION_COST) if has_late_correction else work_ms
 
 
+def work_ms_of(compression_ms: float, has_late_correction: bool) -> float:
+    return compression_ms / compression_ms_of(1, has_late_correction)
+
+
 class BucketShares(NamedTuple):
     """How much of an all-reduce the backward pass can hide."""
 
@@ -44,6 +48,7 @@ class Measurement:
     buckets: BucketShares | None = None  # Without these two, the chooser assumes usual ones.
     shares: TimeShares | None = None
     most_overlap_ms: float = math.inf
+    jitter_ms: float = 0
 
 
 @dataclasses.dataclass(frozen=True)
@@ -56,6 +61,7 @@ class LocalSteps:
     exchange_mb: float = 0
     delay: int = 0  # These two are 0 unless the script has set them.
     interval: int = 0
+    turn_ms: float = 0
 
     @classmethod
     def of(cls, facts: Facts) -> "LocalSteps":
@@ -91,6 +97,17 @@ class Job(NamedTuple):
     def predict(self, interval: int, delay: int, trained: list[int]) -> _engine.IntervalChoice:
         return _engine.predict_interval(self.times, self.recipe, interval, delay, trained)
 
+    def with_jitter_from(self, waiting_ms: float, running: _engine.IntervalChoice) -> "Job":
+        """Takes for jitter what the link does not explain of the wait in a step."""
+
+        def step_ms(job: Job) -> float:
+            return job.predict(running.interval, running.delay, running.trained_steps).step_ms
+
+        steady = self.with_times(jitter_ms=0)
+        for_link_ms = step_ms(steady) - step_ms(steady.with_times(latency_ms=0, ms_per_mb=0))
+        share_left = step_ms(self.with_times(jitter_ms=1)) - step_ms(steady)
+        return self.with_times(jitter_ms=max(0, waiting_ms - for_link_ms) / share_left)
+
     def all_reduce_if_as_good(self) -> _engine.MethodPrediction | None:
         """Returns the prediction for all-reduce, if method="auto" would not leave it."""
         candidates = [_engine.all_reduce_candidate(), _engine.local_steps_candidate(self.recipe)]
@@ -105,7 +122,8 @@ class Job(NamedTuple):
             "the script's torch.cuda.synchronize()": self.with_times(most_overlap_ms=math.inf),
             "the link's bandwidth": self.with_times(ms_per_mb=0),
             "the link's round trip": self.with_times(latency_ms=0),
-            COMPRESSION: self.with_recipe(compression_ms=0),
+            COMPRESSION: self.with_recipe(compression_ms=0, turn_ms=0),
+            "steps whose time varies": self.with_times(jitter_ms=0),
             "a slower worker": self.with_times(step_ms=[min(step_ms)] * len(step_ms)),
             "the interval in set=": self.with_recipe(interval=0, delay=0),
         }

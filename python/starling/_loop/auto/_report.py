@@ -1,6 +1,7 @@
 """The message in which method="auto" tells its choice."""
 
 import json
+import statistics
 import sys
 import weakref
 
@@ -10,6 +11,10 @@ from starling._loop.engine._session import Session
 from starling._loop.plan import _auto_request
 
 EXTRAPOLATION = f"That is extrapolated from runs of up to {_engine.MOST_MEASURED_WORKERS} workers."
+_MOST_ERROR = 0.03  # of the printed goodput, as a share
+# Each correction doubles the reviews that the next one needs.
+_FEWEST_REVIEWS_TO_CORRECT = 3
+_MOST_REVIEWS_TO_CORRECT = 1536
 _printers: "weakref.WeakSet[ChoicePrinter]" = weakref.WeakSet()
 
 
@@ -17,13 +22,24 @@ def print_message(sentences: list[str]) -> None:
     print(f"starling: {' '.join(sentences)}\n", end="", file=sys.stderr, flush=True)
 
 
-def describe_speedup(job: Job, may_advise_all_reduce: bool = True) -> list[str]:
+def describe_range(speedup: float, workers: int, goodput: float) -> str:
+    low, high = _engine.range_of_speedup(speedup, workers, goodput)
+    return (
+        f"Depending on the task it lies between {low:.2f} and {high:.2f}, if the learning rate "
+        "suits the batch of all workers."
+    )
+
+
+def describe_speedup(
+    job: Job, may_advise_all_reduce: bool = True, choice: _engine.IntervalChoice | None = None
+) -> list[str]:
     """Returns the sentences on what the job gains over its fastest worker, and what limits that."""
-    choice = job.choose()
+    choice = choice or job.choose()
     limit = job.limit()
     cause = f", limited by {limit}" if limit else ""
     sentences = [
-        f"The expected speed-up over the fastest worker alone is {choice.speedup:.2f}{cause}."
+        f"The expected speed-up over the fastest worker alone is {choice.speedup:.2f}{cause}.",
+        describe_range(choice.speedup, len(job.times.step_ms), choice.goodput),
     ]
     if len(job.times.step_ms) > _engine.MOST_MEASURED_WORKERS:
         sentences.append(EXTRAPOLATION)
@@ -64,7 +80,7 @@ def describe(
                 f"{_engine.IDLE_PERIOD} steps; idle_steps=False turns that off."
             )
     has_left_all_reduce = session.options.is_node_stage
-    sentences += describe_speedup(job, may_advise_all_reduce=not has_left_all_reduce)
+    sentences += describe_speedup(job, not has_left_all_reduce, choice)
     if has_left_all_reduce:
         sentences.append('Each node is a worker, as with group="node".')
     if job.limit() == COMPRESSION and plan.on_gpu and not session.is_state_on_gpu():
@@ -79,6 +95,9 @@ class ChoicePrinter:
         self._session = session
         self._steps = 0
         self._printed: object = None
+        self._printed_goodput = 0.0
+        self._latest_goodputs: list[float] = []  # of the reviews since then
+        self._reviews_to_correct = _FEWEST_REVIEWS_TO_CORRECT
         # The model's earlier printers, with the steps that each has counted by now.
         self._earlier = weakref.WeakKeyDictionary(
             {other: other._steps for other in _printers if other._session.model is session.model}
@@ -96,7 +115,26 @@ class ChoicePrinter:
 
     def tell(self, job: Job, result: _engine.IntervalChoice, members: list[int]) -> None:
         choice = result.interval, result.delay, result.trained_steps
-        if choice == self._printed or not self._session.mesh.is_first or self._follows_another():
+        if choice != self._printed:
+            self._printed = choice
+            self._print(job, result, members)
+
+    def correct(self, job: Job, running: _engine.IntervalChoice, members: list[int]) -> None:
+        """Repeats the message once the reviews show that its goodput does not hold."""
+        if self._printed is None:
             return
-        self._printed = choice
-        print_message(describe(job, result, members, self._session))
+        self._latest_goodputs.append(running.goodput)
+        del self._latest_goodputs[: -self._reviews_to_correct]
+        if len(self._latest_goodputs) < self._reviews_to_correct:
+            return
+        usual = statistics.median(self._latest_goodputs)
+        is_off = abs(usual - self._printed_goodput) > _MOST_ERROR * usual
+        if is_off and abs(usual - running.goodput) < _MOST_ERROR / 2 * usual:
+            self._reviews_to_correct = min(2 * self._reviews_to_correct, _MOST_REVIEWS_TO_CORRECT)
+            self._print(job, running, members)
+
+    def _print(self, job: Job, result: _engine.IntervalChoice, members: list[int]) -> None:
+        self._printed_goodput = result.goodput
+        self._latest_goodputs.clear()
+        if self._session.mesh.is_first and not self._follows_another():
+            print_message(describe(job, result, members, self._session))

@@ -13,6 +13,9 @@ from starling._loop.engine._schedule import AutoSchedule
 
 _CLEAR_GAIN = 1.04  # as a factor on the speed-up
 _LONGEST_CATCH_UP = 32  # steps; a longer time without mixing loses more than it saves
+_SAME_RATE = 1.5  # Two measurements of one link differ by less than this factor.
+_LARGEST_BURST_MB = 0.25
+_KEPT_JITTER = 0.995  # in each review
 NO_REPORT = _engine.REPORT_SIZE * (0.0,)
 
 
@@ -21,25 +24,41 @@ class TimingReport(NamedTuple):
 
     times: WorkerTimes
     evaluation_ms: float
-    # Only sites have the first of these, and only one job the second. So they share a number.
     lead_ms: float = 0
     most_overlap_ms: float = math.inf
+    waiting_ms: float = 0  # in a step, for the turns of the others
 
-    def to_numbers(self, at_site: bool) -> list[float]:
-        shared = self.lead_ms if at_site else self.most_overlap_ms
-        return [self.evaluation_ms, shared, *self.times]
 
-    @classmethod
-    def of_members(
-        cls, by_member: dict[int, list[float]], at_site: bool
-    ) -> dict[int, "TimingReport"]:
+class ReportFormat(NamedTuple):
+    """Fits a report into the numbers that sites of version 0.6.0 exchange too.
+
+    Only sites have a lead, and only one job a limit on the overlap, so these share a number. From
+    revision 2 on the wait takes that of the shortest step, which in a window is the mean.
+    """
+
+    at_site: bool
+    is_revised: bool
+
+    def to_numbers(self, report: TimingReport) -> list[float]:
+        shared = report.lead_ms if self.at_site else report.most_overlap_ms
+        step_ms, shortest_step_ms, *others = report.times
+        second = report.waiting_ms if self.is_revised else shortest_step_ms
+        return [report.evaluation_ms, shared, step_ms, second, *others]
+
+    def _parse(self, numbers: list[float]) -> TimingReport:
+        evaluation_ms, shared, step_ms, second, *others = numbers
+        return TimingReport(
+            times=WorkerTimes(step_ms, step_ms if self.is_revised else second, *others),
+            evaluation_ms=evaluation_ms,
+            lead_ms=shared if self.at_site else 0,
+            most_overlap_ms=math.inf if self.at_site else shared,
+            waiting_ms=second if self.is_revised else 0,
+        )
+
+    def of_members(self, by_member: dict[int, list[float]]) -> dict[int, TimingReport]:
         """Leaves out the members that have sent NO_REPORT."""
-        name = "lead_ms" if at_site else "most_overlap_ms"
-        return {
-            member: cls(WorkerTimes(*times), evaluation_ms, **{name: shared})
-            for member, (evaluation_ms, shared, *times) in by_member.items()
-            if WorkerTimes(*times).step_ms > 0
-        }
+        reports = {member: self._parse(numbers) for member, numbers in by_member.items()}
+        return {member: one for member, one in reports.items() if one.times.step_ms > 0}
 
 
 def times_of_sites(
@@ -64,25 +83,59 @@ def times_in_one_job(reports: dict[int, TimingReport]) -> dict[int, WorkerTimes]
     }
 
 
-def better_choice(job: Job, schedule: AutoSchedule) -> _engine.IntervalChoice | None:
-    """Counts one review, and returns the choice to change to, if any."""
+def running_choice(job: Job, schedule: AutoSchedule) -> _engine.IntervalChoice:
     regular = schedule.regular
     trained = [regular.trained_per_period(member) for member in schedule.members]
-    present = job.predict(regular.every_steps, regular.delay, trained)
-    best = job.choose()
-    shares = list(zip(trained, best.trained_steps, strict=True))
-    ends_idling = any(now < better == _engine.IDLE_PERIOD for now, better in shares)
-    if best.speedup < _CLEAR_GAIN * present.speedup and not ends_idling:
-        schedule.hysteresis.reset()
-        return None
-    slows_down = (
+    return job.predict(regular.every_steps, regular.delay, trained)
+
+
+def _slows_down(present: _engine.IntervalChoice, best: _engine.IntervalChoice) -> bool:
+    shares = zip(present.trained_steps, best.trained_steps, strict=True)
+    return (
         best.interval > present.interval
         or (best.interval == present.interval and best.delay > present.delay)
         or any(better < now for now, better in shares)
     )
+
+
+def may_be_bursts(job: Job, schedule: AutoSchedule) -> bool:
+    """Whether a link that has held the sites up may only seem faster, now that it has pauses.
+
+    A traffic shaper lets short bursts pass at once.
+    """
+    turn_mb = job.recipe.exchange_mb / schedule.regular.turns(job.recipe.fragments)
+    has_slowed_down = schedule.transfer_ms > _SAME_RATE * schedule.first_transfer_ms
+    has_held_up = has_slowed_down or schedule.hysteresis.has_backed_off
+    seems_faster = job.times.ms_per_mb * job.recipe.exchange_mb < schedule.transfer_ms
+    return turn_mb < _LARGEST_BURST_MB and has_held_up and seems_faster
+
+
+def better_choice(
+    job: Job, schedule: AutoSchedule, doubts_link: bool = False
+) -> _engine.IntervalChoice | None:
+    """Counts one review, and returns the choice to change to, if any."""
+    present = running_choice(job, schedule)
+    best = job.choose()
+    if schedule.jitter_ms > job.times.jitter_ms and best.delay < present.delay:
+        # A delay that hides the jitter also keeps the waits from showing it.
+        job = job.with_times(jitter_ms=schedule.jitter_ms)
+        present = running_choice(job, schedule)
+        best = job.choose()
+    schedule.remember_jitter(_KEPT_JITTER * schedule.jitter_ms)
+    shares = list(zip(present.trained_steps, best.trained_steps, strict=True))
+    ends_idling = any(now < better == _engine.IDLE_PERIOD for now, better in shares)
+    if best.speedup < _CLEAR_GAIN * present.speedup and not ends_idling:
+        schedule.hysteresis.reset()
+        return None
+    slows_down = _slows_down(present, best)
     begins_idling = any(better < now == _engine.IDLE_PERIOD for now, better in shares)
     gain = best.speedup / present.speedup - 1
-    is_confirmed = schedule.hysteresis.confirms(slows_down, best.interval, gain, begins_idling)
+    is_doubtful = doubts_link and best.interval < present.interval and not ends_idling
+    is_confirmed = schedule.hysteresis.confirms(
+        slows_down, best.interval, gain, begins_idling, is_doubtful
+    )
+    if is_confirmed:
+        schedule.remember_jitter(job.times.jitter_ms)
     return best if is_confirmed else None
 
 

@@ -1,7 +1,7 @@
 """The messages in which method="auto" tells why it stays with all-reduce, or leaves it."""
 
 from starling import _engine
-from starling._loop.auto._report import EXTRAPOLATION, print_message
+from starling._loop.auto._report import EXTRAPOLATION, describe_range, print_message
 from starling._loop.auto._wait_review import Waits
 from starling._loop.plan._stages import ALL_REDUCE
 
@@ -33,6 +33,7 @@ class StageReport:
             f'auto has chosen method="{ALL_REDUCE}", set={settings} for {self._processes} '
             f"workers, with an expected goodput of {chosen.goodput:.2f}.",
             f"The expected speed-up over the fastest worker alone is {chosen.speedup:.2f}.",
+            describe_range(chosen.speedup, self._processes, chosen.goodput),
             *([EXTRAPOLATION] if chosen.is_extrapolated else []),
             f"Exact all-reduce {_describe_wait(waits)}.",
         ]

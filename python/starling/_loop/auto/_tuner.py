@@ -12,10 +12,10 @@ import dataclasses
 from collections.abc import Iterator
 
 from starling import _engine
-from starling._loop.auto import _report, _review
+from starling._loop.auto import _report, _review, _turn_costs
 from starling._loop.auto._choice import Job, LocalSteps, Measurement
 from starling._loop.auto._device_synchronizations import SynchronizationWatch
-from starling._loop.auto._review import NO_REPORT, TimingReport
+from starling._loop.auto._review import NO_REPORT, ReportFormat, TimingReport
 from starling._loop.auto._timing import StepTimer
 from starling._loop.auto._window import TimingWindow
 from starling._loop.auto._worker_times import WorkerTimes
@@ -58,6 +58,10 @@ class AutoTuner:
     def _has_reports(self) -> bool:
         """The earlier recipe's messages stay those of version 0.5.0, whose sites may take part."""
         return self._session.plan.asked.method in _auto_request.REVISIONS
+
+    @property
+    def _report_format(self) -> ReportFormat:
+        return ReportFormat(self._session.facts.is_elastic, self._session.facts.is_revised)
 
     @property
     def _adapts(self) -> bool:
@@ -115,20 +119,21 @@ class AutoTuner:
             times = self._timer.of_worker(
                 self._timetable.accepts_idling(), known_steps(self._timetable.total)
             )
-            own = self._window.evaluation_ms(), self._window.lead_ms(self._schedule)
+            window = self._window
+            own = window.evaluation_ms(), window.lead_ms(self._schedule), window.waiting_ms()
             processes = len(session.mesh.worker_ranks)
-            evaluation_ms, lead_ms = (ms / processes for ms in session.sums_in_step(*own))
+            evaluation_ms, lead_ms, waiting_ms = (
+                ms / processes for ms in session.sums_in_step(*own)
+            )
             most_overlap_ms = self._synchronizations.most_overlap_ms()
-            report = TimingReport(times, evaluation_ms, lead_ms, most_overlap_ms)
-            numbers = report.to_numbers(at_site=session.facts.is_elastic)
+            report = TimingReport(times, evaluation_ms, lead_ms, most_overlap_ms, waiting_ms)
+            numbers = self._report_format.to_numbers(report)
         for control in session.stream_controls():
             control.set_report(numbers)
 
     def _review(self, step: int) -> None:
         schedule = self._schedule
-        reports = TimingReport.of_members(
-            self._session.timing_reports(), self._session.facts.is_elastic
-        )
+        reports = self._report_format.of_members(self._session.timing_reports())
         # The turn of the last review has carried the window that was reviewed once more.
         is_due = list(reports) == schedule.members and not self._has_just_reviewed
         self._has_just_reviewed = is_due
@@ -145,9 +150,18 @@ class AutoTuner:
             times = _review.times_in_one_job(reports)
         most_overlap_ms = min(one.most_overlap_ms for one in reports.values())
         job = self._describe_job(list(times.values()), most_overlap_ms)
+        doubts_link = False
+        if self._session.facts.is_revised:
+            job = _turn_costs.after_window(job, schedule)
+            # The others have also waited for the slowest worker's steady lag.
+            waiting_ms = min(one.waiting_ms for one in reports.values())
+            job = job.with_jitter_from(waiting_ms, _review.running_choice(job, schedule))
+            doubts_link = self._session.facts.is_elastic and _review.may_be_bursts(job, schedule)
         self._synchronizations.warn_if_costly(job)
-        if result := _review.better_choice(job, schedule):
+        if result := _review.better_choice(job, schedule, doubts_link):
             self._change_to(step, job, result, times)
+        else:
+            self._printer.correct(job, _review.running_choice(job, schedule), list(times))
         if result or schedule.hysteresis.reviews:
             self._session.membership.excuse_waits()
 
@@ -160,6 +174,8 @@ class AutoTuner:
         if len(times) < 2 or not all(one.step_ms > 0 for one in times.values()):
             return
         job = self._describe_job(list(times.values()), self._timer.gather_most_overlap_ms())
+        if self._session.facts.is_revised:
+            job = _turn_costs.after_probes(job, self._schedule)
         self._change_to(step, job, job.choose(), times)
         self._synchronizations.warn_if_costly(job)
         self._restart_window()

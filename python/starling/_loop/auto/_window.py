@@ -147,6 +147,10 @@ class TimingWindow:
         """Returns the shorter of the last two evaluations, each with its checkpoint."""
         return 1e3 * max(0, min(self._evaluating_steps, default=0))
 
+    def waiting_ms(self) -> float:
+        """Returns the mean wait of a step in its mixings."""
+        return 1e3 * self._sums.link.waiting_seconds / self._sums.steps
+
     def is_complete(self, interval: int) -> bool:
         return (
             time.perf_counter() - self._begin >= _SHORTEST_SECONDS

@@ -86,6 +86,7 @@ _GAINS_TO_SLOW_DOWN = 1.0  # Their sum is the time of one window, which waiting 
 _OUTAGE_FACTOR = 4  # A review that wants so much longer an interval may have seen an outage.
 _BACKOFF = 4
 _MOST_REVIEWS = 192
+_FACTOR_FOR_DOUBT = 16
 
 
 @dataclasses.dataclass
@@ -114,12 +115,21 @@ class Hysteresis:
             float(fields.get("gains", 0)),
         )
 
+    @property
+    def has_backed_off(self) -> bool:
+        return self.reviews_to_speed_up > Hysteresis.reviews_to_speed_up
+
     def reset(self) -> None:
         self.reviews = 0
         self.gains = 0
 
     def confirms(
-        self, slows_down: bool, interval: int, gain: float, begins_idling: bool = False
+        self,
+        slows_down: bool,
+        interval: int,
+        gain: float,
+        begins_idling: bool = False,
+        is_doubtful: bool = False,
     ) -> bool:
         """Counts a review that favours a change, and returns whether to make it."""
         agrees = slows_down == self.slows_down and interval <= _OUTAGE_FACTOR * self.interval
@@ -130,6 +140,8 @@ class Hysteresis:
         self.interval = interval
         self.slows_down = slows_down
         needed = _REVIEWS_TO_SLOW_DOWN if slows_down else self.reviews_to_speed_up
+        if is_doubtful:
+            needed = min(_FACTOR_FOR_DOUBT * needed, _MOST_REVIEWS)
         if self.reviews < (_REVIEWS_TO_BEGIN_IDLING if begins_idling else needed):
             return False
         if slows_down and self.gains < _GAINS_TO_SLOW_DOWN:
@@ -160,6 +172,9 @@ class AutoSchedule:
     catch_up_steps: int = 0  # by which a slow site's evaluation outlasts the others'
     catch_up_end: int = 0
     has_evaluated: bool = False  # in the last iteration
+    single_turn_ms: float = 0  # the work of a turn for the whole model, if the probes had one
+    turn_ms: float = 0  # the part of any turn's work that does not depend on its size
+    jitter_ms: float = 0  # that has led to the present choice; each review forgets a little
 
     @property
     def regular(self) -> Choice:
@@ -205,6 +220,13 @@ class AutoSchedule:
         self.measured_interval = interval
         self.measured_delay = delay
         self.message_steps = message_steps
+
+    def set_turn_costs(self, turn_ms: float, single_turn_ms: float) -> None:
+        self.turn_ms = turn_ms
+        self.single_turn_ms = single_turn_ms
+
+    def remember_jitter(self, jitter_ms: float) -> None:
+        self.jitter_ms = jitter_ms
 
     def after_mixing(self, step: int) -> None:
         self.interval_begin = step + 1
@@ -259,6 +281,10 @@ class AutoSchedule:
                 int(fields.get("catch_up_steps", 0)),
                 int(fields.get("catch_up_end", 0)),
                 bool(fields.get("has_evaluated")),
+                # Nor has version 0.6.0 saved these.
+                float(fields.get("single_turn_ms", 0)),
+                float(fields.get("turn_ms", 0)),
+                float(fields.get("jitter_ms", 0)),
             )
         except (KeyError, TypeError, ValueError, OverflowError) as error:
             raise ConfigError(f'the state of method="auto" is damaged: {error}') from error
