@@ -49,19 +49,19 @@ def set_private_hostname(name: str) -> None:
     socket.sethostname(name)
 
 
-def _run(command: str) -> None:
+def run_command(command: str) -> None:
     subprocess.run(command.split(), check=True)
 
 
-def _enter_new_namespace() -> int:
+def enter_new_namespace() -> int:
     has_tools = shutil.which("ip") and shutil.which("tc")
     if not has_tools or _libc.unshare(_CLONE_NEWNET) != 0:
         exit_for_lack_of("root and iproute2")
-    _run("ip link set lo up")
+    run_command("ip link set lo up")
     return os.open("/proc/thread-self/ns/net", os.O_RDONLY)
 
 
-def _enter(namespace: int) -> None:
+def enter_namespace(namespace: int) -> None:
     if _libc.setns(namespace, 0) != 0:
         sys.exit("a network namespace could not be entered")
 
@@ -74,26 +74,26 @@ class Network:
 
     def __init__(self, sites: int, bytes_per_second: float | None, frame: int = 1500) -> None:
         self._frame = frame
-        self._hub = _enter_new_namespace()
-        _run("ip link add hub up type bridge")
+        self._hub = enter_new_namespace()
+        run_command("ip link add hub up type bridge")
         self._namespaces = [self._add_site(site, bytes_per_second) for site in range(sites)]
 
     def _add_site(self, site: int, bytes_per_second: float | None) -> int:
-        namespace = _enter_new_namespace()
+        namespace = enter_new_namespace()
         hub = f"/proc/{os.getpid()}/fd/{self._hub}"
         peer = f"peer name to{site} mtu {self._frame} netns {hub}"
-        _run(f"ip link add {INTERFACE} mtu {self._frame} gso_max_segs 1 type veth {peer}")
-        _run(f"ip address add {address(site)}/24 dev {INTERFACE}")
-        _run(f"ip link set {INTERFACE} up")
+        run_command(f"ip link add {INTERFACE} mtu {self._frame} gso_max_segs 1 type veth {peer}")
+        run_command(f"ip address add {address(site)}/24 dev {INTERFACE}")
+        run_command(f"ip link set {INTERFACE} up")
         if bytes_per_second is not None:
             shape = f"rate {8 * bytes_per_second:.0f}bit burst {2 * self._frame + 100} limit 4mb"
-            _run(f"tc qdisc add dev {INTERFACE} root tbf {shape}")
-        _enter(self._hub)
-        _run(f"ip link set to{site} master hub up")
+            run_command(f"tc qdisc add dev {INTERFACE} root tbf {shape}")
+        enter_namespace(self._hub)
+        run_command(f"ip link set to{site} master hub up")
         return namespace
 
     def enter(self, site: int) -> None:
-        _enter(self._namespaces[site])
+        enter_namespace(self._namespaces[site])
 
 
 class DistantNetwork:
@@ -103,15 +103,16 @@ class DistantNetwork:
         self._namespaces = []
         ports = []
         for site in range(sites):
-            self._namespaces.append(_enter_new_namespace())
+            self._namespaces.append(enter_new_namespace())
             ports.append(wire.open_port(INTERFACE))
-            _run(f"ip address add {address(site)}/24 dev {INTERFACE}")
-            _run(f"ip link set {INTERFACE} mtu {_JUMBO_FRAME} txqueuelen {wire.LONGEST_QUEUE} up")
+            run_command(f"ip address add {address(site)}/24 dev {INTERFACE}")
+            queue = f"txqueuelen {wire.LONGEST_QUEUE}"
+            run_command(f"ip link set {INTERFACE} mtu {_JUMBO_FRAME} {queue} up")
         link = wire.Link(round_trip_seconds / 2, 8 * bytes_per_second, queue=_QUEUE_SECONDS)
         self._wire = wire.Wire(ports, link)
 
     def enter(self, site: int) -> None:
-        _enter(self._namespaces[site])
+        enter_namespace(self._namespaces[site])
 
     def close(self) -> None:
         self._wire.close()
