@@ -1,0 +1,189 @@
+"""Measures the speed-up of two workers over one, in wall time to a loss, from fast links to slow.
+
+    PYTHON -m tests.peers.link_speed.benchmark --data=DATA --results=FILE      # as root
+
+It needs iproute2 and two quiet cores. It makes the runs that --results lacks, so name a new file
+after a change to Starling. A run that fails or hangs is recorded, and is tried again at a resume.
+tests.peers.link_speed.report prints the tables and draws the figure.
+
+The task `translation` is held out, and must stay out of all fits of auto's tables and of the
+recipes' constants. Profile and tune with --task=gpt.
+
+Each worker has one core. Compute, compression and Starling's encryption between sites are real. A
+link is named by the steps in which it sends the float32 model, and loses no packets by chance.
+
+  cluster   Two nodes of one process form one job, on the links 0 (unlimited), 0.5, 2 and 8.
+  sites     Two sites have the links 21 and 336, with a round trip of half a step.
+
+The clock runs from before the model is wrapped to the end of the final average. It leaves out
+the imports, and the launcher's rendezvous. The speed-up is the wall time that one worker with the
+same seed needs for the same test loss, over the time taken. That time is interpolated between
+whole runs of six lengths, each with its own cosine schedule.
+
+One worker's learning rate is the best of four or more, in factors of 2 and not at their edge. Every
+arm of two workers has the same batch in each worker, and sqrt(2) times that rate.
+
+A peer in the cluster trains once for each seed, on the unlimited link, since its loss does not
+depend on timing. On each other link and for each seed, a short run measures its start, its steady
+step and its final average. torchft tries five settings with the first seed, and keeps the best.
+"""
+
+import argparse
+import gc
+import importlib
+import os
+import statistics
+import sys
+from pathlib import Path
+
+from tests.peers.link_speed import launcher, machine, two_hosts
+from tests.peers.link_speed.arms import ARMS
+from tests.peers.link_speed.results import ALONE, LINKS, Json, Outcome, Results, Run
+from tests.peers.link_speed.schedule import Batch, Schedule, Selection, expected_seconds
+from tests.peers.link_speed.translation import Translation
+from tests.peers.payoff.sites import RunFailed
+from tests.peers.payoff.tasks import Larger, add_data_flag
+from tests.peers.payoff.training import Task, configure_torch
+
+_TASKS = {"translation": Translation, "gpt": Larger}
+_LEAST_STEPS = 24  # One worker's shortest run must outlast its start.
+_CALIBRATION_STEPS = 200
+_CALIBRATION_TIMEOUT_SECONDS = 600
+_TIMEOUT_FACTOR = 3
+_TIMEOUT_MARGIN_SECONDS = 20
+
+
+def _measure_setup(task: Task, args: argparse.Namespace) -> Json:
+    """The step time that this finds fixes the links' rates for all runs of a results file."""
+    hardware = machine.describe()
+    steps = min(_CALIBRATION_STEPS, args.steps)
+    runs = [Run(ALONE, seed, steps, task.rates[1], only_timed=True) for seed in range(2)]
+    outcomes = launcher.run_side_by_side(task, runs, _CALIBRATION_TIMEOUT_SECONDS)
+    parameters = list(task.net().parameters())
+    return {
+        **_fixed_arguments(args),
+        "batch": task.batch,
+        "parameters": sum(parameter.numel() for parameter in parameters),
+        "model_bytes": sum(parameter.nbytes for parameter in parameters),
+        "step_seconds": statistics.fmean(outcome.step_seconds for outcome in outcomes.values()),
+        "frame_bytes": two_hosts.FRAME_BYTES,
+        "congestion_control": two_hosts.CONGESTION_CONTROL,
+        **hardware,
+    }
+
+
+def _fixed_arguments(args: argparse.Namespace) -> Json:
+    """Returns the arguments in which all runs of one results file must agree."""
+    return {"task": args.task, "steps": args.steps, "lr": args.lr, "first_seed": args.seeds[0]}
+
+
+def _open_results(task: Task, args: argparse.Namespace) -> Results:
+    results = Results(args.results)
+    if not results.setup:
+        results.add_setup(_measure_setup(task, args))
+    for name, value in _fixed_arguments(args).items():
+        if results.setup[name] != value:
+            sys.exit(f"{args.results} has {name} {results.setup[name]}, so name a new file")
+    return results
+
+
+def _print_outcome(run: Run, outcome: Outcome) -> None:
+    loss = "" if outcome.loss is None else f", loss {outcome.loss:.4f}"
+    times = f"{outcome.seconds:.1f} s, a step in {1e3 * outcome.step_seconds:.1f} ms"
+    print(f"  {run}: {times}{loss}", *outcome.messages, sep="\n    ", flush=True)
+
+
+def _run_batch(task: Task, batch: Batch, results: Results) -> None:
+    expected = expected_seconds(batch, results.setup["step_seconds"])
+    timeout = _TIMEOUT_FACTOR * expected + _TIMEOUT_MARGIN_SECONDS
+    try:
+        if batch[0].link is None:
+            outcomes = launcher.run_side_by_side(task, batch, timeout)
+        else:
+            outcomes = {batch[0]: launcher.run_two_workers(task, batch[0], results.setup, timeout)}
+    except RunFailed as error:
+        for run in batch:
+            results.add_failure(run, str(error))
+            print(f"  FAILED: {run}: {error}", flush=True)
+        return
+    for run, outcome in outcomes.items():
+        results.add_outcome(run, outcome)
+        _print_outcome(run, outcome)
+
+
+def _pending_batches(schedule: Schedule, results: Results, tried: set[Run]) -> list[Batch]:
+    """Returns the runs that have no outcome and were not tried, each of them once."""
+    pending = []
+    seen = set(tried)
+    for batch in schedule.batches():
+        runs = [run for run in results.missing(batch) if run not in seen]
+        seen.update(runs)
+        if runs:
+            pending.append(runs)
+    return pending
+
+
+def _run_missing(task: Task, schedule: Schedule, results: Results) -> None:
+    step_seconds = results.setup["step_seconds"]
+    tried: set[Run] = set()
+    while pending := _pending_batches(schedule, results, tried):
+        minutes = sum(expected_seconds(batch, step_seconds) for batch in pending) / 60
+        print(f"{sum(map(len, pending))} runs and about {minutes:.1f} min are left", flush=True)
+        _run_batch(task, pending[0], results)
+        tried.update(pending[0])
+
+
+def _import_peers(arms: list[str]) -> None:
+    """Imports them before the forks, and so outside the clock."""
+    os.environ["TORCHFT_USE_OTEL"] = "false"
+    for name in arms:
+        module = ARMS[name].module
+        try:
+            if module is not None:
+                importlib.import_module(module)
+        except ImportError as error:
+            sys.exit(f"the arm {name} cannot run: {error}; see tests/peers/README.md")
+
+
+def _parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    add_data_flag(parser)
+    links = [link.send_steps for link in LINKS]
+    add = parser.add_argument
+    add("--results", type=Path, required=True, help="a file of JSON lines")
+    add("--task", choices=_TASKS, default="translation")
+    add("--arms", nargs="+", choices=ARMS, default=list(ARMS))
+    add("--links", nargs="+", type=float, choices=links, default=links)
+    add("--seeds", nargs="+", type=int, default=[1, 2, 3])
+    add("--steps", type=int, default=1400, help="of two workers")
+    add("--lr", type=float, help="one worker's learning rate, which is then not tuned")
+    args = parser.parse_args()
+    if args.steps < _LEAST_STEPS:
+        parser.error(f"--steps must be at least {_LEAST_STEPS}")
+    return args
+
+
+def main() -> int:
+    args = _parse_arguments()
+    if len(os.sched_getaffinity(0)) < 2:
+        sys.exit("this needs two cores")
+    configure_torch()
+    _import_peers(args.arms)
+    task = _TASKS[args.task](args)
+    gc.freeze()  # A collection in a forked process would otherwise copy the whole heap.
+    results = _open_results(task, args)
+    print(f"A step of one worker takes {1e3 * results.setup['step_seconds']:.1f} ms.", flush=True)
+    links = [link for link in LINKS if link.send_steps in args.links]
+    rate = args.lr or task.rates[1]
+    selection = Selection(args.arms, links, args.seeds, args.steps, rate, args.lr is None)
+    _run_missing(task, Schedule(selection, results), results)
+    gc.unfreeze()  # Extension modules would otherwise report leaks at the exit.
+    for run in results.failures:
+        print(f"failed: {run}")
+    return 1 if results.failures else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
