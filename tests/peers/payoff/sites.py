@@ -8,15 +8,22 @@ import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
-from tests.peers.payoff.network import Network, address
+from tests.peers.payoff.network import address
 
 FORK = multiprocessing.get_context("fork")
 
 
 class RunFailed(Exception):
     """A run has given no usable result."""
+
+
+class Hosts(Protocol):
+    """Emulated hosts, one for each site."""
+
+    def enter(self, site: int) -> None:
+        """Moves the calling thread to that site's host."""
 
 
 def site_folder(site: int) -> str:
@@ -27,7 +34,7 @@ def site_folder(site: int) -> str:
 class Sites:
     """The forked processes of one run. They stay up until `close`, since peers may need them."""
 
-    def __init__(self, network: Network, folder: Path, timeout_seconds: float) -> None:
+    def __init__(self, network: Hosts, folder: Path, timeout_seconds: float) -> None:
         self._network = network
         self._folder = folder
         self._timeout_seconds = timeout_seconds
