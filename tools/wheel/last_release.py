@@ -69,12 +69,25 @@ EDITS: dict[str, dict[str, dict[str, str]]] = {
                 f"job.{name}": f"job.times.{name}"
                 for name in ("step_ms", "latency_ms", "ms_per_mb")
             },
-            **{f"job.{name}": f"job.recipe.{name}" for name in ("compression_ms", "exchange_mb")},
+            "job.compression_ms": "job.recipe.compression_ms + job.recipe.turn_ms",
+            "job.exchange_mb": "job.recipe.exchange_mb",
+            # Its fake link must mark its wait, which processor time no longer tells from work.
+            'mock.patch.object(_auto_window, "time", clock).start()': (
+                'for name in "_gpu._instants", "_loop.auto._spans", "_loop.auto._window":\n'
+                '            mock.patch(f"starling.{name}.time", clock).start()'
+            ),
+            "self.wall_ms += ROUND_TRIP_MS + mb": (
+                "with starling._comm._waits.waiting(): self.wall_ms += ROUND_TRIP_MS + mb"
+            ),
         },
         "docs/quickstart.md": {"--method=auto": "--method=auto --group=process"},
         "docs/ddp_to_diloco.md": {'(model, method="auto")': f'(model, method="auto", {_PROCESS})'},
         "python/release_tests/guides_test.py": {'method="auto")': f'method="auto", {_PROCESS})'},
-        "python/release_tests/fake_times.py": _WINDOW | _TIMING,
+        "python/release_tests/fake_times.py": {
+            **_WINDOW,
+            **_TIMING,
+            "Window.lead_ms =": "Window.lead_ms = _auto_window.TimingWindow.waiting_ms =",
+        },
         "python/release_tests/gpu_sites_test.py": _TIMING,
         "python/release_tests/three_weeks.py": _WINDOW,
         "python/release_tests/low_bandwidth_test.py": {
