@@ -9,7 +9,7 @@ import torch
 from starling import _torch_internals
 from starling._gpu._pieces import on_host
 from starling._loop._training import Training
-from starling._loop.auto._stages import AutoStages, SavedStages, Update
+from starling._loop.auto._stages import AgreedUpdate, AutoStages, SavedStages
 from starling._loop.checkpoints import _saved_state
 from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import LoadedWeights
@@ -22,7 +22,7 @@ from starling._loop.plan._options import Options
 from starling._loop.plan._run_length import known_steps
 from starling._loop.plan._stages import Method, Stage
 from starling._loop.replicas._equal_updates import broadcast_object
-from starling._loop.replicas._replicas import ANY_OPTIMIZER, Intent, StepRequest
+from starling._loop.replicas._replicas import ANY_OPTIMIZER, StepRequest, UpdateReason
 from starling._loop.stepping._steps import Idling
 
 _FIRST_STAGE = Stage(0, Method.EXACT)
@@ -69,7 +69,7 @@ class StagedModel:
         """Makes the updates of the processes that still have batches, at the end of join()."""
         self.stages.replicas.intent_to_skip()
         skipped = 0
-        while not (update := self.stages.agree_on_update(Intent.FINISHED)).have_all_finished:
+        while not (update := self.stages.agree_on_update(UpdateReason.FINISHED)).have_all_finished:
             number = update.optimizer
             if number == ANY_OPTIMIZER:  # All others are in skip_step().
                 number = skipped % len(self.trainings)
@@ -141,14 +141,14 @@ class StagedTraining(Training):
         with torch.no_grad():
             self._update(self._stages.agree_on_update(request), scale, found_inf)
 
-    def take_part(self, update: Update) -> None:
+    def take_part(self, update: AgreedUpdate) -> None:
         """Makes an update for which this process has no gradient of its own."""
         self.session.check_usable()
         with torch.no_grad():
             self._update(update, None, None)
 
     def _update(
-        self, update: Update, scale: torch.Tensor | None, found_inf: torch.Tensor | None
+        self, update: AgreedUpdate, scale: torch.Tensor | None, found_inf: torch.Tensor | None
     ) -> None:
         stages = self._stages
         self._follow_stage()
@@ -156,7 +156,7 @@ class StagedTraining(Training):
             with stages.updating(update, self._optimizer, scale) as has_gradient:
                 self._step_or_skip(has_gradient, None, None)
         else:
-            self._step_or_skip(update.reports[0].intent == Intent.STEP, scale, found_inf)
+            self._step_or_skip(update.reports[0].intent == UpdateReason.STEP, scale, found_inf)
         sent = stages.replicas.reducer.take_bytes_sent()
         if self._stage.method.is_all_reduce:  # What stays inside a worker does not count.
             self.session.restore_bytes_sent(self.session.bytes_sent + sent)

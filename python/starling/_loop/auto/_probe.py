@@ -8,7 +8,7 @@ import torch
 from starling._gpu import _device
 from starling._loop.auto._choice import TimeShares
 from starling._loop.replicas._group import ReplicaGroup
-from starling._loop.replicas._status import Position
+from starling._loop.replicas._status import StepPhase
 
 _FEWEST_ENTRIES = 1 << 12
 _MOST_ENTRIES = 1 << 22
@@ -25,7 +25,7 @@ def _time_once(job: ReplicaGroup, group: ReplicaGroup, values: torch.Tensor) -> 
     group.comm.sum(values)
     _device.synchronize(values.device)
     ms = 1e3 * (time.perf_counter() - begin)
-    return min(one for (one,) in job.gather(Position.BETWEEN_STEPS, [ms]))
+    return min(one for (one,) in job.gather(StepPhase.BETWEEN_STEPS, [ms]))
 
 
 def _best_ms(job: ReplicaGroup, group: ReplicaGroup, values: torch.Tensor) -> float:

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from starling import _engine
 from starling._loop.auto._choice import BucketShares, LocalSteps, Measurement, ModelSize, TimeShares
 from starling._loop.auto._stage_report import StageReport
-from starling._loop.auto._wait_review import Occasion, WaitReview, Waits
+from starling._loop.auto._wait_review import WaitReview, Waits, WindowKind
 from starling._loop.plan._stages import Method
 from starling._loop.replicas._wait_meter import StepTimes
 
@@ -71,21 +71,21 @@ class StageChooser:
             self._shares = self._probe(1e6 * times.model_mb, times.ms_per_mb * times.model_mb)
             verdict = self._verdict(waits, job, running)
         leaves = self._is_due(verdict, waits)
-        if waits.occasion is Occasion.LATER:
+        if waits.kind is WindowKind.LATER:
             if not leaves:
                 self._review.forget_slow_windows()
             leaves = leaves and self._review.has_lasted(waits)
         if leaves:
             self._review.restart()
             self._report.tell_change(verdict.chosen, verdict.gain, waits, step)
-        elif waits.occasion is Occasion.FIRST:
+        elif waits.kind is WindowKind.FIRST:
             self._report.tell_stay(verdict.running, waits, job.is_on_one_machine)
-        self.has_chosen |= leaves or waits.occasion is Occasion.FIRST
+        self.has_chosen |= leaves or waits.kind is WindowKind.FIRST
         return _METHODS[verdict.chosen.method] if leaves else running
 
     @staticmethod
     def _is_due(verdict: _Verdict, waits: Waits) -> bool:
-        if waits.occasion is Occasion.EARLY:
+        if waits.kind is WindowKind.EARLY:
             return verdict.chosen.speedup >= _CLEAR_GAIN * verdict.best_of_all_reduce
         return verdict.chosen.method != verdict.running.method
 

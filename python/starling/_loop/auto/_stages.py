@@ -29,14 +29,14 @@ from starling._loop.plan._stages import Method, Stage
 from starling._loop.replicas._buckets import BucketSizes
 from starling._loop.replicas._finite_check import FiniteCheck
 from starling._loop.replicas._replicas import (
-    Intent,
-    Member,
     Replicas,
-    Report,
+    ReplicatedModel,
     StepRequest,
+    UpdateReason,
+    UpdateStatus,
     optimizer_of,
 )
-from starling._loop.replicas._status import Position
+from starling._loop.replicas._status import StepPhase
 from starling._loop.replicas._wait_meter import StepTimes, WaitMeter
 
 _LONGEST_ALL_REDUCE_SECONDS = 20.0  # On a slower link not even the first steps are exact.
@@ -49,11 +49,11 @@ class JoinRules(NamedTuple):
     of_active: bool
 
 
-class Update(NamedTuple):
+class AgreedUpdate(NamedTuple):
     """What the processes have agreed on before an update."""
 
     optimizer: int  # ANY_OPTIMIZER if no process steps one
-    reports: list[Report]  # of the replicas
+    reports: list[UpdateStatus]  # of the replicas
     times: list[StepTimes]
     have_all_finished: bool
 
@@ -114,7 +114,7 @@ class AutoStages:
         job = self.connections.job
         self._meter = WaitMeter(self._device)
         buffers = BufferSync(session.model, self._device)
-        member = Member(session.model, parameters, buffers, options.broadcast_buffers)
+        member = ReplicatedModel(session.model, parameters, buffers, options.broadcast_buffers)
         sizes = BucketSizes.of(asked.bucket_mb)
         keeps_order = options.find_unused_parameters
         self.replicas = Replicas(member, sizes, keeps_order, may_sync, self._meter)
@@ -208,7 +208,7 @@ class AutoStages:
             if due and due != self.stages:
                 self._restore_stages(due, step)
 
-    def after_step(self, update: Update, steps: int) -> None:
+    def after_step(self, update: AgreedUpdate, steps: int) -> None:
         """Follows the first optimizer's update, after which the run has made `steps`."""
         self._replay(steps)
         # A profile describes one method.
@@ -262,7 +262,7 @@ class AutoStages:
             has_lanes=processes > 1,
         )
         has_room = has_room_on_gpu(size, self._device)
-        rows = self.connections.job.gather(Position.BETWEEN_STEPS, [has_room])
+        rows = self.connections.job.gather(StepPhase.BETWEEN_STEPS, [has_room])
         return not all(fits for (fits,) in rows)
 
     @contextlib.contextmanager
@@ -291,16 +291,18 @@ class AutoStages:
             return True
         with self._failing_together():
             self.replicas.reducer.end_pass()
-            rows = self.replicas.group.gather(Position.BETWEEN_STEPS, [number])
+            rows = self.replicas.group.gather(StepPhase.BETWEEN_STEPS, [number])
         return all(row == rows[0] for row in rows)
 
     def await_backward_passes(self) -> None:
         """Precedes a collective that replicas begin after different numbers of passes."""
         self.are_equal(0)
 
-    def agree_on_update(self, request: StepRequest | Intent) -> Update:
+    def agree_on_update(self, request: StepRequest | UpdateReason) -> AgreedUpdate:
         own = (
-            Report(request) if isinstance(request, Intent) else Report(Intent.STEP, request.number)
+            UpdateStatus(request)
+            if isinstance(request, UpdateReason)
+            else UpdateStatus(UpdateReason.STEP, request.number)
         )
         reports = [own]
         times: list[StepTimes] = []
@@ -313,23 +315,25 @@ class AutoStages:
                 reports, times = self.replicas.announce(request, measured)
             of_all = reports if self._join is None else self._reports_in_join(reports, own)
             number = optimizer_of(of_all)
-        have_all_finished = all(report.intent == Intent.FINISHED for report in of_all)
-        return Update(number, reports, times, have_all_finished)
+        have_all_finished = all(report.intent == UpdateReason.FINISHED for report in of_all)
+        return AgreedUpdate(number, reports, times, have_all_finished)
 
-    def _reports_in_join(self, of_replicas: list[Report], own: Report) -> list[Report]:
+    def _reports_in_join(
+        self, of_replicas: list[UpdateStatus], own: UpdateStatus
+    ) -> list[UpdateStatus]:
         assert self._join is not None
         job = self.connections.job
         reports = of_replicas
         if self.replicas.is_alone or self.replicas.group is not job:
-            rows = job.gather(Position.AT_UPDATE, [own.intent, own.optimizer])
-            reports = [Report(*row) for row in rows]
-        if self._join.throws and len({one.intent == Intent.FINISHED for one in reports}) > 1:
+            rows = job.gather(StepPhase.AT_UPDATE, [own.intent, own.optimizer])
+            reports = [UpdateStatus(*row) for row in rows]
+        if self._join.throws and len({one.intent == UpdateReason.FINISHED for one in reports}) > 1:
             raise RunError("a worker has run out of batches, and throw_on_early_termination is set")
         return reports
 
     @contextlib.contextmanager
     def updating(
-        self, update: Update, optimizer: torch.optim.Optimizer, scale: torch.Tensor | None
+        self, update: AgreedUpdate, optimizer: torch.optim.Optimizer, scale: torch.Tensor | None
     ) -> Iterator[bool]:
         """As that of Replicas."""
         of_active = self._join is not None and self._join.of_active

@@ -23,8 +23,8 @@ _MOST_PATIENCE_MS = 6e5
 _FEWEST_SLOW_WINDOWS = 2
 
 
-class Occasion(enum.Enum):
-    """Why the waits are judged."""
+class WindowKind(enum.Enum):
+    """Which steps the waits are from."""
 
     EARLY = "In the first steps, only a clear gain counts."
     FIRST = "The first steps are complete."
@@ -34,7 +34,7 @@ class Occasion(enum.Enum):
 class Waits(NamedTuple):
     """The typical step of a window."""
 
-    occasion: Occasion
+    kind: WindowKind
     compute_ms: float
     wait_ms: float
     overlap_ms: float
@@ -88,11 +88,11 @@ class WaitReview:
         self._incomplete = {n: found for n, found in self._incomplete.items() if n > max(complete)}
         return self._first_waits() if self._is_first else self._later_waits()
 
-    def _summary(self, occasion: Occasion, wait_ms: float) -> Waits:
+    def _summary(self, kind: WindowKind, wait_ms: float) -> Waits:
         window = self._window
         compute_ms = statistics.median_low(step.period_ms - step.wait_ms for step in window)
         return Waits(
-            occasion=occasion,
+            kind=kind,
             compute_ms=max(compute_ms, 1e-3),
             wait_ms=wait_ms,
             overlap_ms=statistics.median_low(step.overlap_ms for step in window),
@@ -105,8 +105,8 @@ class WaitReview:
             return None
         least_ms = min(step.wait_ms for step in self._window)  # Disturbances only lengthen it.
         if len(self._window) < _FIRST_STEPS:
-            return self._summary(Occasion.EARLY, least_ms)
-        waits = self._summary(Occasion.FIRST, least_ms)
+            return self._summary(WindowKind.EARLY, least_ms)
+        waits = self._summary(WindowKind.FIRST, least_ms)
         self._begin_window()
         self._is_first = False
         return waits
@@ -115,7 +115,9 @@ class WaitReview:
         window = self._window
         if len(window) < _WINDOW_STEPS or self._window_ms < _WINDOW_MS:
             return None
-        waits = self._summary(Occasion.LATER, statistics.median_low(one.wait_ms for one in window))
+        waits = self._summary(
+            WindowKind.LATER, statistics.median_low(one.wait_ms for one in window)
+        )
         self._begin_window()
         return waits
 

@@ -64,7 +64,7 @@ def _refuse_stale_graph(name: str, *_: object, **__: object) -> NoReturn:
     )
 
 
-def check_weights_may_move(model: torch.nn.Module, moving: Iterable[torch.Tensor]) -> None:
+def disable_graphs_of(model: torch.nn.Module, moving: Iterable[torch.Tensor]) -> None:
     """Makes each graph that holds the address of a moving weight raise in place of its replay.
 
     A script that never replays such a graph is right, and keeps running.

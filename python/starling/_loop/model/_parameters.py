@@ -376,7 +376,7 @@ class Parameters:
                     self._x_views[index] = parameter.data  # Other tensors refer to this storage.
                 else:
                     moving.append((self.names[index], parameter))
-        _cuda_graphs.check_weights_may_move(self.model, (parameter for _, parameter in moving))
+        _cuda_graphs.disable_graphs_of(self.model, (parameter for _, parameter in moving))
         self._bindings = list(zip(self.names, self.params, self._x_views, strict=True))
         relocation = _flat_buffers.Relocation(moving)
         self.read()

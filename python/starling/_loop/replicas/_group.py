@@ -9,12 +9,12 @@ from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._comm._watchdog import out_of_step_message
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import RunError
-from starling._loop.replicas._status import Position, Rows, StatusExchange
+from starling._loop.replicas._status import Rows, StatusExchange, StepPhase
 
 if TYPE_CHECKING:
     from torch.distributed import ProcessGroup
 
-_PLACES = {Position.AT_UPDATE: "step()", Position.BETWEEN_STEPS: "a call between steps"}
+_PLACES = {StepPhase.AT_UPDATE: "step()", StepPhase.BETWEEN_STEPS: "a call between steps"}
 
 
 class ReplicaGroup:
@@ -37,14 +37,14 @@ class ReplicaGroup:
         self.size = self._mesh.workers
         self.rank = self._mesh.worker
 
-    def gather(self, position: Position, numbers: Sequence[float] = ()) -> Rows:
+    def gather(self, position: StepPhase, numbers: Sequence[float] = ()) -> Rows:
         """Returns each process's `numbers`, once all have ended their backward passes."""
         self._status_comm.progress.record_thread()
         rows = self.status.gather(position, numbers, _PLACES[position])
         for process, row in enumerate(rows):
             if row[0] != position:
                 here = f"{self._mesh.name(self.rank)} is in {_PLACES[position]}"
-                there = f"{self._mesh.name(process)} is in {_PLACES[Position(int(row[0]))]}"
+                there = f"{self._mesh.name(process)} is in {_PLACES[StepPhase(int(row[0]))]}"
                 raise RunError(out_of_step_message(here, there))
         return [row[1 : 1 + len(numbers)] for row in rows]
 

@@ -14,7 +14,7 @@ from starling._gpu._instants import Instant
 from starling._loop.model import _hooks
 from starling._loop.replicas._buckets import ONE_BUCKET, Bucket, BucketSizes, assign
 from starling._loop.replicas._group import ReplicaGroup
-from starling._loop.replicas._status import Posted
+from starling._loop.replicas._status import PendingStatus
 from starling._loop.replicas._wait_meter import WaitMeter
 
 if TYPE_CHECKING:
@@ -43,7 +43,7 @@ class _InFlight(NamedTuple):
 class _Pass:
     """A backward pass that this process has announced."""
 
-    announcement: Posted
+    announcement: PendingStatus
     awaited: list[set[int]]  # by bucket
     arrivals: dict[int, None] = dataclasses.field(default_factory=dict)  # in their order
     is_common: bool | None = None  # whether all processes make it, once that is known

@@ -19,13 +19,13 @@ from starling._loop.replicas import _equal_updates
 from starling._loop.replicas._buckets import BucketSizes
 from starling._loop.replicas._group import ReplicaGroup
 from starling._loop.replicas._reducer import GradientReducer, ReducerSettings
-from starling._loop.replicas._status import Position
+from starling._loop.replicas._status import StepPhase
 from starling._loop.replicas._wait_meter import StepTimes, WaitMeter
 
 ANY_OPTIMIZER = -1
 
 
-class Intent(enum.IntEnum):
+class UpdateReason(enum.IntEnum):
     """Why a process takes part in an update."""
 
     STEP = enum.auto()
@@ -34,7 +34,7 @@ class Intent(enum.IntEnum):
     FINISHED = enum.auto()  # at the end of join()
 
 
-class Report(NamedTuple):
+class UpdateStatus(NamedTuple):
     """A process's status in step(). Only one that steps knows the numbers after `intent`."""
 
     intent: float
@@ -60,7 +60,7 @@ class StepRequest(NamedTuple):
     is_first: bool
 
 
-class Member(NamedTuple):
+class ReplicatedModel(NamedTuple):
     """A model whose parameters the replicas keep equal."""
 
     model: torch.nn.Module
@@ -69,7 +69,7 @@ class Member(NamedTuple):
     broadcasts_buffers: bool
 
 
-def optimizer_of(reports: list[Report]) -> int:
+def optimizer_of(reports: list[UpdateStatus]) -> int:
     """Returns the number of the optimizer that steps, or ANY_OPTIMIZER if no process has one."""
     numbers = {int(report.optimizer) for report in reports} - {ANY_OPTIMIZER}
     if len(numbers) > 1:
@@ -86,7 +86,7 @@ class Replicas:
 
     def __init__(
         self,
-        member: Member,
+        member: ReplicatedModel,
         sizes: BucketSizes,
         keeps_order: bool,
         may_sync: Callable[[], bool],
@@ -114,7 +114,7 @@ class Replicas:
         self._group = group
         self.reducer.set_group(group, sends_bfloat16)
 
-    def set_members(self, members: list[Member]) -> None:
+    def set_members(self, members: list[ReplicatedModel]) -> None:
         self.members = members
         self.reducer.cover([one for one in self._candidates() if self._is_trained(one)])
 
@@ -138,21 +138,21 @@ class Replicas:
             self._told.add(text)
             _warnings.warn(text)
 
-    def intent_to_skip(self) -> Intent:
+    def intent_to_skip(self) -> UpdateReason:
         """Drops this process's gradients."""
         self.reducer.end_pass()
         for parameter in self.reducer.params:
             parameter.grad = None
-        return Intent.DISCARD if self.reducer.has_averaged else Intent.SKIP
+        return UpdateReason.DISCARD if self.reducer.has_averaged else UpdateReason.SKIP
 
-    def _report(self, request: StepRequest) -> Report:
+    def _report(self, request: StepRequest) -> UpdateStatus:
         reducer = self.reducer
         optimizer = request.optimizer
         params = _parameters_of(optimizer)
         indices = [reducer.index_of.get(id(parameter)) for parameter in params]
         pairs = list(zip(params, indices, strict=True))
-        return Report(
-            intent=Intent.DISCARD if reducer.is_spoiled else Intent.STEP,
+        return UpdateStatus(
+            intent=UpdateReason.DISCARD if reducer.is_spoiled else UpdateReason.STEP,
             optimizer=request.number,
             has_local_gradients=any(
                 i not in reducer.means and one.grad is not None for one, i in pairs
@@ -168,19 +168,19 @@ class Replicas:
         )
 
     def announce(
-        self, request: StepRequest | Intent, times: StepTimes
-    ) -> tuple[list[Report], list[StepTimes]]:
+        self, request: StepRequest | UpdateReason, times: StepTimes
+    ) -> tuple[list[UpdateStatus], list[StepTimes]]:
         """Waits until all processes are at an update, and returns their reports and times."""
         self.reducer.before_update()
-        own = Report(request) if isinstance(request, Intent) else self._report(request)
-        rows = self.group.gather(Position.AT_UPDATE, [*own, *times])
-        reports = [Report(*row[: len(own)]) for row in rows]
+        own = UpdateStatus(request) if isinstance(request, UpdateReason) else self._report(request)
+        rows = self.group.gather(StepPhase.AT_UPDATE, [*own, *times])
+        reports = [UpdateStatus(*row[: len(own)]) for row in rows]
         return reports, [StepTimes(*row[len(own) :]) for row in rows]
 
     @contextlib.contextmanager
     def updating(
         self,
-        reports: list[Report],
+        reports: list[UpdateStatus],
         optimizer: torch.optim.Optimizer,
         scale: torch.Tensor | None,
         of_active: bool,
@@ -189,7 +189,9 @@ class Replicas:
 
         With `of_active`, the mean leaves out the processes that have finished inside join().
         """
-        stepping = [rank for rank, report in enumerate(reports) if report.intent == Intent.STEP]
+        stepping = [
+            rank for rank, report in enumerate(reports) if report.intent == UpdateReason.STEP
+        ]
         with contextlib.ExitStack() as stack:
             has_gradient = self._has_gradient(reports)
             if has_gradient:
@@ -214,32 +216,32 @@ class Replicas:
                 "process clips its own gradient"
             )
 
-    def _has_gradient(self, reports: list[Report]) -> bool:
-        if any(report.intent == Intent.DISCARD for report in reports):
-            if any(report.intent == Intent.STEP for report in reports):
+    def _has_gradient(self, reports: list[UpdateStatus]) -> bool:
+        if any(report.intent == UpdateReason.DISCARD for report in reports):
+            if any(report.intent == UpdateReason.STEP for report in reports):
                 self._tell_once(
                     "a process has dropped a gradient that was averaged already, so all leave out "
                     "this update. To keep the others' batches, call skip_step() before backward()"
                 )
             return False
-        return any(one.intent == Intent.STEP and not one.has_overflow for one in reports)
+        return any(one.intent == UpdateReason.STEP and not one.has_overflow for one in reports)
 
     @staticmethod
-    def _is_regular(reports: list[Report]) -> bool:
+    def _is_regular(reports: list[UpdateStatus]) -> bool:
         """Whether the backward passes have left the same gradients in all processes."""
         return not any(
-            one.intent != Intent.STEP or one.has_local_gradients or one.has_new_parameters
+            one.intent != UpdateReason.STEP or one.has_local_gradients or one.has_new_parameters
             for one in reports
         )
 
-    def _may_scales_part(self, reports: list[Report]) -> bool:
+    def _may_scales_part(self, reports: list[UpdateStatus]) -> bool:
         """GradScalers keep equal scales only while all of them see the same overflows."""
         outcomes = {(report.has_scaler, report.has_overflow) for report in reports}
         return len(outcomes) > 1
 
     def _average_gradients(
         self,
-        reports: list[Report],
+        reports: list[UpdateStatus],
         optimizer: torch.optim.Optimizer,
         scale: torch.Tensor | None,
         source: int,
@@ -268,8 +270,8 @@ class Replicas:
         self.reducer.cover([one for one, flag in zip(candidates, flags, strict=True) if flag])
 
     @staticmethod
-    def _leave_out_finished(reports: list[Report], optimizer: torch.optim.Optimizer) -> None:
-        active = sum(report.intent != Intent.FINISHED for report in reports)
+    def _leave_out_finished(reports: list[UpdateStatus], optimizer: torch.optim.Optimizer) -> None:
+        active = sum(report.intent != UpdateReason.FINISHED for report in reports)
         if active == len(reports):
             return
         for parameter in _parameters_of(optimizer):
@@ -277,7 +279,7 @@ class Replicas:
                 parameter.grad.mul_(len(reports) / active)
 
     def _repair_drift(
-        self, reports: list[Report], optimizer: torch.optim.Optimizer, source: int
+        self, reports: list[UpdateStatus], optimizer: torch.optim.Optimizer, source: int
     ) -> None:
         weights_differ = len({report.weights for report in reports}) > 1
         if not weights_differ and len({report.state for report in reports}) == 1:
@@ -293,7 +295,7 @@ class Replicas:
         )
 
     def _with_settings_of(
-        self, stepping: list[int], reports: list[Report], optimizer: torch.optim.Optimizer
+        self, stepping: list[int], reports: list[UpdateStatus], optimizer: torch.optim.Optimizer
     ) -> contextlib.AbstractContextManager[None]:
         if len({reports[rank].settings for rank in stepping}) > 1:
             self._tell_once(

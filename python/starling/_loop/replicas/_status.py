@@ -21,7 +21,7 @@ _MOST_STALLS = 3
 Rows = list[list[float]]  # by process
 
 
-class Position(enum.IntEnum):
+class StepPhase(enum.IntEnum):
     """Where a process is. It is the first number of a status."""
 
     IN_BACKWARD = enum.auto()
@@ -30,7 +30,7 @@ class Position(enum.IntEnum):
     BETWEEN_STEPS = enum.auto()
 
 
-class Posted(NamedTuple):
+class PendingStatus(NamedTuple):
     """An all-gather in flight."""
 
     number: int
@@ -56,7 +56,7 @@ class StatusExchange:
         self._posts = 0
         self._is_waiting = False
         self._waits_in_backward = False
-        self._answer: Posted | None = None  # of the thread
+        self._answer: PendingStatus | None = None  # of the thread
         self._collectives_at_update: dict[str, int] = {}
         self.stalls = 0  # how often a thread had to answer
         self._lock = threading.Lock()
@@ -72,19 +72,19 @@ class StatusExchange:
     def set_stalls(self, stalls: int) -> None:
         self.stalls = stalls
 
-    def _post(self, position: Position, numbers: Sequence[float] = ()) -> Posted:
+    def _post(self, position: StepPhase, numbers: Sequence[float] = ()) -> PendingStatus:
         row = [position, *numbers] + (_WIDTH - 1 - len(numbers)) * [0]
         self._posts += 1
         handle, table = self._comm.start_gather(
             torch.tensor(row, dtype=torch.float64, device="cpu")
         )
-        return Posted(self._posts, handle, table)
+        return PendingStatus(self._posts, handle, table)
 
-    def _wait(self, posted: Posted, place: str) -> Rows:
+    def _wait(self, posted: PendingStatus, place: str) -> Rows:
         with self._comm.progress.calling(place):
             self._comm.wait(posted.handle)
         rows: Rows = posted.table.tolist()
-        self.stalls += any(row[0] == Position.IN_COLLECTIVE for row in rows)
+        self.stalls += any(row[0] == StepPhase.IN_COLLECTIVE for row in rows)
         return rows
 
     def _take_answer(self) -> bool:
@@ -97,17 +97,17 @@ class StatusExchange:
             self._wait(answer, "a collective")
         return answer is not None
 
-    def announce_backward(self, numbers: Sequence[float]) -> Posted | None:
+    def announce_backward(self, numbers: Sequence[float]) -> PendingStatus | None:
         """Returns None if it is known already that the replicas make different passes."""
         if self._take_answer():
             self._is_waiting = False
             return None
-        return self._post(Position.IN_BACKWARD, numbers)
+        return self._post(StepPhase.IN_BACKWARD, numbers)
 
-    def has_arrived(self, posted: Posted) -> bool:
+    def has_arrived(self, posted: PendingStatus) -> bool:
         return self._comm.has_ended(posted.handle)
 
-    def are_all_in_backward(self, posted: Posted) -> bool:
+    def are_all_in_backward(self, posted: PendingStatus) -> bool:
         """Waits for the result of `announce_backward`, whose numbers must be equal too."""
         self._waits_in_backward = True
         try:
@@ -117,13 +117,13 @@ class StatusExchange:
             self._is_waiting = False
         return all(row == first for row in others)
 
-    def gather(self, position: Position, numbers: Sequence[float], place: str) -> Rows:
+    def gather(self, position: StepPhase, numbers: Sequence[float], place: str) -> Rows:
         """Waits until no process is in a backward pass, and returns their positions and numbers."""
         self._take_answer()
         try:
             while True:
                 rows = self._wait(self._post(position, numbers), place)
-                if all(row[0] > Position.IN_COLLECTIVE for row in rows):
+                if all(row[0] > StepPhase.IN_COLLECTIVE for row in rows):
                     self._collectives_at_update = _collectives()
                     return rows
         finally:
@@ -156,7 +156,7 @@ class StatusExchange:
                 return
             own = self._collectives_since_update()
             if any(own.get(name, 0) > count for name, count in of_waiting.items()):
-                self._answer = self._post(Position.IN_COLLECTIVE)
+                self._answer = self._post(StepPhase.IN_COLLECTIVE)
 
     def close(self) -> None:
         self._closed.set()
