@@ -3,6 +3,7 @@
 import contextlib
 import functools
 import io
+import itertools
 import types
 import unittest
 import warnings
@@ -84,6 +85,20 @@ class EndTest(unittest.TestCase):
         ]:
             first, second = at_two_sites(functools.partial(site, method, settings))
             self.assertEqual([first[0] != second[0], first[1], second[1]], [differ] * 3, settings)
+
+
+class DeadlineTest(unittest.TestCase):
+    def test_one_that_is_given_before_the_loop_ends_the_wait_for_the_other_sites(self):
+        def site(folder):
+            loop = new_loop(folder)
+            answers = itertools.chain([False], itertools.repeat(True))
+            self.assertFalse(loop.api.should_stop(lambda: next(answers)))
+            with self.assertRaisesRegex(starling.RunError, "asked to stop"):
+                next(iter(loop.api.steps(EVERY)))
+
+        with site_jobs.sites(2) as run:
+            run.start("0", 1, functools.partial(site, run.folder(0)))
+            run.results("0")
 
 
 class DifferenceTest(unittest.TestCase):

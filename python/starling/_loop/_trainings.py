@@ -53,11 +53,13 @@ class Trainings:
         self._join: Join | None = None
         self._stop: StopAgreement | None = None
         self._stop_polls: list[tuple[int, Callable[[], object]]] = []  # of the latest step
+        self._poll_before_start: Callable[[], object] | None = None
         self._stop_calls = 0
         _loader_workers.protect()
         base.on_close(self._forget_stop_polls)  # Whatever keeps a training thus keeps this set.
 
     def _forget_stop_polls(self) -> None:
+        self._poll_before_start = None
         self._stop_polls = []
 
     def __del__(self) -> None:
@@ -90,6 +92,10 @@ class Trainings:
         check_total(total)
         first = self.start_for_steps()
         first.session.check_usable()
+        if first is not self.base and self._poll_before_start is not None:
+            request = StopRequest(False, self._poll_before_start, False)
+            first.session.membership.should_stop(request, lambda _: False)
+        self._poll_before_start = None
         _first_step.settle(self._running, self._all_optimizers(), total, start, self._SAVES_STEP)
         return first
 
@@ -124,6 +130,8 @@ class Trainings:
             request = StopRequest(bool(requested()), self._with_other_polls(requested), all_sites)
         else:
             request = StopRequest(bool(requested), None, all_sites)
+        if not self._running:  # The training that waits for the other sites has yet to start.
+            self._poll_before_start = request.poll
         is_due = self.first.session.membership.should_stop(request, self._stops_job)
         if is_due:
             for training in self._running:
