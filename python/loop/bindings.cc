@@ -156,6 +156,7 @@ py::dict FactsOf(const LoopPlan& plan) {
   py::dict facts;
   facts["method"] = MethodText(plan.config);
   facts["notes"] = plan.notes;
+  facts["replaced_optimizer"] = plan.replaced_optimizer;
   facts["offsets"] = offsets;
   facts["bucket_ends"] = bucket_ends;
   facts["lrs"] = plan.lrs;

@@ -184,6 +184,7 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
   ASSIGN_OR_RETURN(const LoopMethod method, ReadMethod(request.method));
   const Experiment& config = method.config;
   plan->notes = method.notes;
+  plan->replaced_optimizer = method.replaced_optimizer;
   plan->has_inner = request.method.has_inner;
   plan->inner_is_sgd = plan->has_inner ? request.inner_is_sgd : UsesSgd(config);
   plan->on_gpu = request.method.on_gpu;

@@ -7,6 +7,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
 #include "comm/backend_facts.h"
 #include "core/config/resolve.h"
 #include "core/config/text.h"
@@ -73,6 +74,16 @@ Problem NoEffect(absl::string_view path, absl::string_view substitute) {
           absl::StrCat(path, " has no effect on starling.Optimizer or DataParallel: ", substitute)};
 }
 
+// Returns the name of the plug-in that a field chooses, or "".
+std::string NameIn(const TextField& plugin) {
+  if (plugin.values.empty()) return "";
+  for (const TextField& field : plugin.values[0].fields) {
+    if (field.name != "name" || field.values.empty()) continue;
+    return absl::StrReplaceAll(field.values[0].scalar, {{"\"", ""}, {"'", ""}});
+  }
+  return "";
+}
+
 // Parses the fields that apply. Those of other plug-ins could not be parsed without LibTorch.
 absl::Status Parse(absl::string_view text, const std::string& origin, const MethodRequest& request,
                    LoopMethod* method) {
@@ -93,6 +104,8 @@ absl::Status Parse(absl::string_view text, const std::string& origin, const Meth
       kept.fields.push_back(std::move(field));
     } else if (!whole_run) {
       problems.push_back(NoEffect(field.name, substitute));
+    } else if (field.name == "optimizer") {
+      method->replaced_optimizer = NameIn(field);
     }
   }
   TextBuilder builder(

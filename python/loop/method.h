@@ -46,6 +46,7 @@ struct LoopMethod {
   Experiment config;  // resolved
   TextLocations locations;
   std::vector<std::string> notes;
+  std::string replaced_optimizer;  // of a recipe or a file, if a torch optimizer takes its place
   std::optional<MemberSettings> members;  // at a site, and in a replay
 
   // train.sync_seconds. The config lacks it, because the steps that mix stay those of every_steps,

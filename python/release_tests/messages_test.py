@@ -82,6 +82,24 @@ class MessagesTest(unittest.TestCase):
                 train(*loop[:2])
 
     @on(2)
+    def test_a_recipe_that_is_made_for_its_optimizer_says_when_another_takes_its_place(self):
+        class Muon(torch.optim.SGD):
+            pass
+
+        for method, kind, words in [
+            ("gossip_accum_adam", torch.optim.Adam, 'optimizer "accum_adam"'),
+            ("muloco", torch.optim.Adam, "starling.Optimizer"),
+            ("muloco", Muon, None),
+            ("d_adam", torch.optim.SGD, None),
+        ]:
+            with told(words):
+                settings = {"workers_per_node": 1}
+                model = starling.DataParallel(net(), method=f"methods/{method}", set=settings)
+                train(model, kind(model.parameters(), 0.01), range(2))
+                model.average()
+            model.close()
+
+    @on(2)
     def test_the_choice_of_auto_is_printed_once_for_a_model(self):
         model = starling.DataParallel(net(), method="auto", set={"mixing.every_steps": 2})
         tensors = list(model.parameters())

@@ -19,6 +19,7 @@
 // decentralized training", ICLR 2025.
 #include <memory>
 #include <numeric>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -77,10 +78,13 @@ class AlternatingExpRing final : public PeriodicTopology {
       return workers == 1 || (workers > per_machine && workers % per_machine == 0 &&
                               IsPowerOfTwo(workers / per_machine));
     };
+    const std::string hint = n <= per_machine && n % 2 == 0
+                                 ? absl::StrCat("on one machine, set workers_per_node to ", n / 2)
+                                 : "";
     RETURN_IF_ERROR(CheckWorld(
         "alternating_exp_ring",
         absl::StrCat("2, 4, 8, ... nodes of workers_per_node = ", per_machine, " workers"), n,
-        legal));
+        legal, hint));
     TopologyFacts facts;
     facts.symmetric = facts.columns_sum_to_one = true;
     std::vector<MixingRound> rounds;

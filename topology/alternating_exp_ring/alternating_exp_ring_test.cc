@@ -59,7 +59,7 @@ TEST(AlternatingExpRing, RefusesOtherWorlds) {
             "workers, not 12; nearest: 8 or 16");
   EXPECT_EQ(MakeTopology(kRef, 4, 4).status().message(),
             "topology \"alternating_exp_ring\" needs 2, 4, 8, ... nodes of workers_per_node = 4 "
-            "workers, not 4; nearest: 1 or 8");
+            "workers, not 4; nearest: 1 or 8; on one machine, set workers_per_node to 2");
 }
 
 }  // namespace

@@ -28,7 +28,9 @@ from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.model import _checks, _cuda_graphs, _optimizer_patch, _optimizer_state
+from starling._loop.model._optimizer_kinds import stands_in_for
 from starling._loop.model._optimizer_patch import OptimizerPatch, StateDictMethods
+from starling._loop.model._optimizer_set import optimizers_in
 from starling._loop.model._parameters import checksum, ignored, local
 from starling._loop.stepping import _overlap, _steps
 from starling._loop.stepping._guards import StepGuards
@@ -85,6 +87,22 @@ def _check_site_is_free(site: str | os.PathLike[str]) -> None:
             )
 
 
+def _warn_of_replaced_optimizer(session: Session) -> None:
+    name = session.facts.replaced_optimizer
+    if session.optimizer is None:
+        return
+    # Beside the method's optimizer, a script may have others, as for the vectors beside Muon.
+    earlier = [one.session for one in _open if one.session.model is session.model]
+    if any(one.optimizer is not None for one in earlier):
+        return
+    if not any(stands_in_for(one, name) for one in optimizers_in(session.optimizer)):
+        _warnings.warn(
+            f'this method is made for the optimizer "{name}", but the script\'s own optimizer '
+            f"takes its place. To run {name}, pass the model and the method to "
+            "starling.Optimizer, without a torch optimizer"
+        )
+
+
 class Training:
     """Runs one method, such as DiLoCo, on one optimizer's parameters.
 
@@ -116,6 +134,8 @@ class Training:
         if mesh.is_first and not self._belongs_to_module:
             for note in notes:
                 _warnings.show(note)  # Scripts filter the engine's notes by their first words.
+        if mesh.is_first:
+            _warn_of_replaced_optimizer(session)
         if not self._belongs_to_module:
             if any(earlier.stepper.steps for earlier in _open):
                 gc.collect()  # The script may have dropped one, whose memory this one needs.

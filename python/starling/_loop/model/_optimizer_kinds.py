@@ -10,6 +10,7 @@ import torch
 _DECOUPLING_KEYS = "decoupled_weight_decay", "weight_decouple", "decouple", "adam_w_mode"
 # Without such a key, these add the decay to the gradient. Later optimizers decouple it.
 _COUPLED = re.compile("SGD|LARS|Adam(?!W)|RMSprop|Adagrad|Adadelta", re.IGNORECASE)
+_USUAL_OPTIMIZERS = "", "sgd", "adam", "adamw"  # A recipe has them only because it needs one.
 
 
 def _class_names(optimizer: torch.optim.Optimizer) -> list[str]:
@@ -18,6 +19,12 @@ def _class_names(optimizer: torch.optim.Optimizer) -> list[str]:
 
 def is_sgd(optimizer: torch.optim.Optimizer) -> bool:
     return any("SGD" in name for name in _class_names(optimizer))
+
+
+def stands_in_for(optimizer: torch.optim.Optimizer, name: str) -> bool:
+    """Whether a recipe with Starling's optimizer `name` keeps its point under this one."""
+    class_names = " ".join(_class_names(optimizer)).lower()
+    return name in _USUAL_OPTIMIZERS or name.replace("_", "") in class_names
 
 
 def name_implies_decoupled_decay(optimizer: torch.optim.Optimizer) -> bool:

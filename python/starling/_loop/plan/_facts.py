@@ -14,6 +14,7 @@ class Facts:
     method: str  # its resolved config
     fields: tuple[str, ...]  # the same as lines such as "mixing.every_steps: 5"
     notes: tuple[str, ...]  # warnings
+    replaced_optimizer: str  # the recipe's, if a torch optimizer takes its place
     workers: int
     offsets: tuple[int, ...]  # of the tensors in the flat buffer
     bucket_ends: tuple[int, ...]
