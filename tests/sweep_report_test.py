@@ -93,6 +93,19 @@ class TasksTest(unittest.TestCase):
         losses = {f"{float(row['validation/loss']):.4g}" for row in rows(directory / "trials.csv")}
         self.assertEqual({f"{float(point['mean']):.4g}" for point in points}, losses)
 
+    def test_a_line_joins_only_trials_that_differ_in_one_field_and_progress_ranks_them(self):
+        decays = 'tune { path: "optimizer.config.weight_decay" min: 1e-9 max: 1e-7 log: true }'
+        for tuned, is_connected in (RATES, True), (RATES + decays + " tune_trials: 5", False):
+            directory, said = sweep(tuned + " seeds: 1")
+            figure = directory / "figures/validation_loss_over_tuned_lr.svg"
+            points = [len(one.get("points").split()) for one in elements(figure, "polyline")]
+            self.assertEqual(max(points, default=0) > 2, is_connected)
+            self.assertEqual([one.get("fill") for one in elements(figure, "circle")].count("none"), 1)
+            tuning, _, final = said.partition("tuning is over")
+            self.assertRegex(tuning, r"done .*: validation/loss \d")
+            self.assertNotIn(": eval_loss", tuning)
+            self.assertRegex(final, r"done .*: eval_loss \d")
+
     def test_a_task_axis_must_be_an_axis(self):
         _, said = sweep(TOPOLOGIES + 'task_axis: "topology"', code=2)
         self.assertIn("the paths of the axes are [topology.name]", said)

@@ -129,6 +129,13 @@ std::string Marker(double x, double y, const char* colour, bool open) {
       x, y, open ? "#ffffff" : colour, colour);
 }
 
+std::string Ring(double x, double y, const char* colour) {
+  return absl::StrFormat(
+      "<circle cx=\"%.1f\" cy=\"%.1f\" r=\"6.5\" fill=\"none\" stroke=\"%s\" "
+      "stroke-width=\"1.3\"/>\n",
+      x, y, colour);
+}
+
 // Adds the band of a series to `bands`, and the rest to `lines`.
 void DrawSeries(const LineChart& chart, size_t index, const AxisScale& x, const AxisScale& y,
                 std::string* bands, std::string* lines) {
@@ -151,10 +158,13 @@ void DrawSeries(const LineChart& chart, size_t index, const AxisScale& x, const 
       absl::StrAppend(bands, "<polygon fill=\"", colour, "\" fill-opacity=\"0.18\" points=\"",
                       absl::StrJoin(band, " "), "\"/>\n");
     }
-    *lines += Polyline(absl::StrJoin(line, " "), colour, 1.6, DashesOf(style));
+    if (series.is_connected) {
+      *lines += Polyline(absl::StrJoin(line, " "), colour, 1.6, DashesOf(style));
+    }
     if (line.size() > 1 && !chart.shows_trials) continue;
     for (size_t i = first; i < last; ++i) {
       *lines += Marker(x.At(series.x[i]), y.At(series.mean[i]), colour, false);
+      if (series.circled == i) *lines += Ring(x.At(series.x[i]), y.At(series.mean[i]), colour);
     }
   }
   if (!series.test || !std::isfinite(series.test->mean)) return;

@@ -32,6 +32,10 @@ struct ChartSeries {
     double x = 0, mean = 0, half_width = NAN;
   };
   std::optional<Test> test = std::nullopt;
+
+  // These are for trials. A line would credit x with the effect of whatever else differs.
+  bool is_connected = true;
+  std::optional<size_t> circled = std::nullopt;  // the index of a point
 };
 
 struct LineChart {

@@ -320,6 +320,12 @@ absl::StatusOr<Analysis> Analyze(const ReportInput& input) {
   return analysis;
 }
 
+std::string FamilyOfTestsTex(const Analysis& analysis) {
+  return absl::StrCat("% The correction is for the tests of ",
+                      analysis.all_pairs ? "all pairs" : "the best result against each other one",
+                      analysis.grid.has_tasks() ? " within a task" : "", ".\n");
+}
+
 bool BestIsDistinguishable(const Analysis& analysis, bool larger_is_better, size_t task) {
   size_t best = 0;
   while (best < analysis.combinations.size() && analysis.combinations[best].task != task) ++best;

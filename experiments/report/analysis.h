@@ -51,7 +51,7 @@ struct Combination {
   std::map<std::string, MeanEstimate> estimates;  // of those that describe the final models
   std::vector<LinkTraffic> links;                 // means over the runs that have any
   std::optional<Experiment> config;               // the config of one of the runs
-  size_t order = 0;  // its place in the sweep, which decides its colour on the page
+  size_t order = 0;                               // its place in the sweep
 };
 
 // How two combinations compare.
@@ -85,6 +85,9 @@ absl::StatusOr<Analysis> Analyze(const ReportInput& input);
 
 // Returns whether the first combination of `task` is better than every other one that has a score.
 bool BestIsDistinguishable(const Analysis& analysis, bool larger_is_better, size_t task = 0);
+
+// Returns a line of LaTeX comment that says for which tests the p values are corrected.
+std::string FamilyOfTestsTex(const Analysis& analysis);
 
 }  // namespace starling
 

@@ -174,6 +174,7 @@ std::string ResultsTex(const ReportInput& input, const Analysis& analysis) {
                                   "tests, Holm's correction).\n"
       : bold ? "; bold: better than\n% every other row (paired t tests, Holm's correction).\n"
              : "; no row is\n% better than every other one (paired t tests, Holm's correction).\n");
+  text += FamilyOfTestsTex(analysis);
   const char* seconds =
       analysis.any_simulated && !analysis.any_measured ? "sim_seconds" : "wall_seconds";
   absl::StrAppend(&text, "\\begin{tabular}{", std::string(heads.size(), 'l'), "rrrr}\n\\toprule\n",

@@ -163,9 +163,9 @@ std::string ComparisonTex(const ReportInput& input, const Analysis& analysis) {
   const std::string title = TexEscaped(MetricTitle(input.metric));
   std::string text = absl::StrCat(
       kTexPreface,
-      "% Bold: better than every other result of its column (paired t tests, Holm's correction).\n"
-      "\\begin{tabular}{l",
-      std::string(columns, 'c'), "}\n\\toprule\n");
+      "% Bold: better than every other result of its column (paired t tests, Holm's correction).\n",
+      FamilyOfTestsTex(analysis), "\\begin{tabular}{l", std::string(columns, 'c'),
+      "}\n\\toprule\n");
   if (grid.has_tasks()) {
     absl::StrAppend(&text, " & \\multicolumn{", columns, "}{c}{", title,
                     "} \\\\\n\\cmidrule(lr){2-", columns + 1, "}\n", TaskHeads(grid));

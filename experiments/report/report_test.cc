@@ -77,6 +77,7 @@ TEST(ResultsTexTest, EmphasizesWhatIsDistinguishable) {
       ResultsTex(input, *Analyze(input)),
       "% Needs \\usepackage{booktabs}. Mean over seeds and 95 % interval (Student's t); bold: "
       "better than\n% every other row (paired t tests, Holm's correction).\n"
+      "% The correction is for the tests of all pairs.\n"
       "\\begin{tabular}{lrrrr}\n\\toprule\n"
       "arm & eval\\_loss & seeds & s & MB per worker \\\\\n\\midrule\n"
       "local\\_sgd & $\\mathbf{1.06} \\pm 0.25$ & 2 & 4 & 4 \\\\\n"

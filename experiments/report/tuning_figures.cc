@@ -35,6 +35,18 @@ double NumberOrNan(const std::string& text) {
   return absl::SimpleAtod(text, &value) && std::isfinite(value) ? value : NAN;
 }
 
+// Whether the trials also differ in a tuned field other than `column`.
+bool DifferElsewhere(const ReportInput& input, const std::map<double, const TrialFields*>& trials,
+                     size_t column) {
+  const size_t end = TrialColumn(input, "status");
+  for (size_t other = TrialColumn(input, "source") + 1; other < end; ++other) {
+    for (const auto& [value, trial] : trials) {
+      if (other != column && (*trial)[other] != (*trials.begin()->second)[other]) return true;
+    }
+  }
+  return false;
+}
+
 ChartSeries SeriesOfTrials(const ReportInput& input, const std::vector<TrialFields>& trials,
                            size_t column) {
   const size_t rank = TrialColumn(input, "rank");
@@ -46,7 +58,9 @@ ChartSeries SeriesOfTrials(const ReportInput& input, const std::vector<TrialFiel
     if (NumberOrNan(trial[rank]) < NumberOrNan((*so_far)[rank])) so_far = &trial;
   }
   ChartSeries series;
+  series.is_connected = !DifferElsewhere(input, best, column);
   for (const auto& [value, trial] : best) {
+    if (NumberOrNan((*trial)[rank]) == 1) series.circled = series.x.size();
     series.x.push_back(value);
     series.mean.push_back(NumberOrNan((*trial)[TrialColumn(input, "n") + 1]));
   }

@@ -337,6 +337,10 @@ std::string DifferencesCsv(const Sweep& sweep, const Expansion& expansion,
       "combination", "compared_with", "metric", "n",      "difference",
       "low",         "high",          "p",      "p_holm", "distinguishable"};
   if (grid.has_tasks()) header.push_back("task");
+  constexpr int kFirstFormatWithFamily = 6;  // A stored sweep keeps its columns.
+  const bool names_family =
+      !expansion.runs.empty() && expansion.runs[0].format >= kFirstFormatWithFamily;
+  if (names_family) header.push_back("holm_family");
   std::string csv = CsvRow(header);
   for (const AgainstFirst& comparison : CompareWithinTasks(sweep, expansion, rows, grid)) {
     const PairedDifference& paired = comparison.difference;
@@ -354,6 +358,7 @@ std::string DifferencesCsv(const Sweep& sweep, const Expansion& expansion,
                                        Number(adjusted),
                                        adjusted ? (*adjusted < kSignificance ? "yes" : "no") : ""};
     if (grid.has_tasks()) fields.push_back(grid.tasks[cell.task]);
+    if (names_family) fields.push_back("each against the first");
     csv += CsvRow(fields);
   }
   return csv;
@@ -393,6 +398,13 @@ std::string ResultsText(const Sweep& sweep, const Expansion& expansion,
             : VerdictText(name, first, comparison.difference, comparison.adjusted,
                           sweep.larger_is_better());
     absl::StrAppend(&text, RowText("", verdict, /*column=*/4));
+  }
+  const auto has_rival = [](const AgainstFirst& a, const AgainstFirst& b) {
+    return a.first == b.first;
+  };
+  if (std::adjacent_find(comparisons.begin(), comparisons.end(), has_rival) != comparisons.end()) {
+    absl::StrAppend(&text, "  The correction is for these tests alone. The report corrects for ",
+                    "its own tests,\n  so its verdicts may differ.\n");
   }
   return text;
 }

@@ -134,10 +134,12 @@ TEST_F(ResultsTest, MethodsAreComparedWithinTheirTask) {
     expansion_.runs[i].seed = 1;
     Finish(i, i * i);
   }
-  EXPECT_EQ(DifferencesCsv(sweep_, expansion_, Rows()),
-            "combination,compared_with,metric,n,difference,low,high,p,p_holm,distinguishable,task\n"
-            "\"star, alpha=1\",\"ring, alpha=1\",eval_loss,1,4,,,,,,alpha=1\n"
-            "\"star, alpha=9\",\"ring, alpha=9\",eval_loss,1,8,,,,,,alpha=9\n");
+  EXPECT_EQ(
+      DifferencesCsv(sweep_, expansion_, Rows()),
+      "combination,compared_with,metric,n,difference,low,high,p,p_holm,distinguishable,task,"
+      "holm_family\n"
+      "\"star, alpha=1\",\"ring, alpha=1\",eval_loss,1,4,,,,,,alpha=1,each against the first\n"
+      "\"star, alpha=9\",\"ring, alpha=9\",eval_loss,1,8,,,,,,alpha=9,each against the first\n");
   EXPECT_THAT(ResultsText(sweep_, expansion_, Rows()), HasSubstr("star, alpha=9 and ring cannot"));
 }
 

@@ -92,6 +92,7 @@ absl::StatusOr<QueueEnd> SweepSession::Run(
     int jobs, const std::function<std::vector<std::string>(const SweepRun&, int cores)>& command) {
   QueueOptions options;
   options.jobs = jobs;
+  options.runs_trials = tunes();
   options.resume = options_.resume;
   options.retry_failed = options_.retry_failed;
   options.fail_fast = options_.fail_fast;
@@ -139,6 +140,7 @@ absl::StatusOr<QueueEnd> SweepSession::Run(
     return end;
   }
   view_->Line("tuning is over: the best values now run with all seeds");
+  options.runs_trials = false;
   RETURN_IF_ERROR(run(*last).status());
   return end;
 }

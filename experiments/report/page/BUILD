@@ -27,6 +27,7 @@ starling_library(
         "//experiments/output:svg",
         "//experiments/record:metric_names",
         "//experiments/report:analysis",
+        "//experiments/report:curve_figures",
         "//experiments/report:report_input",
         "//experiments/report:tuning_figures",
     ],

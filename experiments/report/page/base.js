@@ -6,7 +6,7 @@
 //   combinations  by task, best first: label, values, method, task, runs (indices), score {count, mean, deviation, low,
 //                 high}, scores (of the seeds), left_out {status: count}, unfinished, numbers,
 //                 curves [{step, seconds, megabytes, curves: {metric: {mean, half, limits}}}], links,
-//                 topology (index), workers, order (in the sweep)
+//                 topology (index), workers, order (in the sweep), style (of its method, as in the figures)
 //   runs          id, status, seed, values, score, numbers, message, state_digest
 //   trials        the rows of trials.csv with its header, or none
 //   tuning_figures, notes   SVG texts, and lines
@@ -93,7 +93,7 @@ function colourVariable(index) {
 function styleValue(name) {
   return getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 }
-// Combinations beyond the number of colours have dashed lines.
+// Methods beyond the number of colours have dashed lines, and so has every other task.
 function isDashed(index) {
   return Math.floor(index / colours) % 2 === 1;
 }

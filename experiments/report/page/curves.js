@@ -73,8 +73,8 @@ function curveChart(metric, parent) {
     toggle.setAttribute('aria-label', metric + ': ' + toggle.textContent + ', change it');
     chart.show({axis: axisLabel(), logarithmic, curves: data.combinations.flatMap((combination, i) => {
       const curve = view.shown.has(i) ? curveOf(combination, metric) : null;
-      return curve ? [{...curve, label: combination.label, colour: styleValue('--c' + combination.order % colours),
-        dashed: isDashed(combination.order) || combination.unfinished}] : [];
+      return curve ? [{...curve, label: combination.label, colour: styleValue('--c' + combination.style % colours),
+        dashed: isDashed(combination.style + colours * combination.task) || combination.unfinished}] : [];
     })});
   }
   refresh();
@@ -97,10 +97,10 @@ function legend() {
   return h('div', {class: 'legend', role: 'group', 'aria-label': 'Shown combinations'},
       ...data.combinations.map((combination, i) => {
         if (combination.curves.length === 0) return null;
-        const dashed = isDashed(combination.order) || combination.unfinished;
+        const dashed = isDashed(combination.style + colours * combination.task) || combination.unfinished;
         return legendButton(view.shown, i,
             h('span', {class: 'line' + (dashed ? ' dashed' : ''),
-              style: 'border-color: ' + colourVariable(combination.order)}),
+              style: 'border-color: ' + colourVariable(combination.style)}),
             combination.label + (combination.unfinished ? ' (unfinished)' : ''));
       }));
 }

@@ -15,6 +15,7 @@
 #include "experiments/output/statistics.h"
 #include "experiments/output/svg.h"
 #include "experiments/record/metric_names.h"
+#include "experiments/report/curve_figures.h"
 #include "experiments/report/page/network.h"
 #include "experiments/report/page/page_parts.h"
 #include "experiments/report/tuning_figures.h"
@@ -76,6 +77,7 @@ Json NumbersJson(const std::map<std::string, double>& numbers) {
 
 Json CombinationsJson(const Analysis& analysis, Json* topologies) {
   std::map<std::string, int> known;  // the index of each topology, by its text
+  const std::map<size_t, size_t> styles = StylesOfMethods(analysis);
   Json list = Json::array();
   for (const Combination& combination : analysis.combinations) {
     Json json = {{"label", combination.label},
@@ -83,6 +85,7 @@ Json CombinationsJson(const Analysis& analysis, Json* topologies) {
                  {"method", combination.method},
                  {"task", combination.task},
                  {"order", combination.order},
+                 {"style", styles.at(combination.method)},
                  {"runs", combination.runs},
                  {"score", EstimateJson(combination.score)},
                  {"left_out", combination.left_out},

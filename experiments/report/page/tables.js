@@ -105,7 +105,7 @@ function ranking(task) {
     const {score, scores} = combination;
     const label = methodOf(combination), i = data.combinations.indexOf(combination);
     const left = leftOutText(combination);
-    const track = h('div', {class: 'track', style: 'color: ' + colourVariable(data.combinations[i].order),
+    const track = h('div', {class: 'track', style: 'color: ' + colourVariable(data.combinations[i].style),
       title: label + ': ' + scores.map((value) => number(value, 5)).join(', ')},
     ...marks.map((mark) => h('i', {style: 'left: ' + at(mark)})));
     if (score.low !== undefined) {

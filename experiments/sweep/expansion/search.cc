@@ -154,8 +154,10 @@ struct FieldAtEdge {
   int side = 0;
 };
 
-std::vector<FieldAtEdge> EdgesOf(const Sweep& sweep, const Expansion& trials,
+std::vector<FieldAtEdge> EdgesOf(const SweepDefinition& definition, const Expansion& trials,
                                  const std::vector<int>& group, int winner) {
+  constexpr int kFirstFormatThatKeepsSigns = 6;  // Earlier sweeps must find their stored trials.
+  const Sweep& sweep = definition.sweep;
   std::vector<FieldAtEdge> edges;
   if (group.size() < 2) return edges;  // A single trial shows no direction.
   const SweepCombination& best = trials.combinations[winner];
@@ -170,8 +172,9 @@ std::vector<FieldAtEdge> EdgesOf(const Sweep& sweep, const Expansion& trials,
         !absl::SimpleAtod(best.values[dimension.column], &value)) {
       continue;
     }
-    const auto range = SearchRange::Of(dimension.axis, *field);
+    auto range = SearchRange::Of(dimension.axis, *field);
     if (!range.ok()) continue;  // The trial has chosen a plug-in with other limits.
+    if (definition.origin.format >= kFirstFormatThatKeepsSigns) range = range->KeepingItsSign();
     std::vector<double> drawn, extended;
     for (const int index : group) {
       const SweepCombination& trial = trials.combinations[index];
@@ -227,8 +230,9 @@ absl::StatusOr<Expansion> ExtendTrials(const SweepDefinition& definition, const 
   for (size_t g = 0; g < groups.size(); ++g) {
     Expansion group;
     Append(trials, groups[g], &group);
-    const std::vector<FieldAtEdge> edges =
-        winners[g] < 0 ? std::vector<FieldAtEdge>() : EdgesOf(sweep, trials, groups[g], winners[g]);
+    const std::vector<FieldAtEdge> edges = winners[g] < 0
+                                               ? std::vector<FieldAtEdge>()
+                                               : EdgesOf(definition, trials, groups[g], winners[g]);
     int left = ExtensionTrials(sweep), sharing = static_cast<int>(edges.size());
     for (const FieldAtEdge& edge : edges) {
       const int count = (left + sharing - 1) / sharing;
@@ -257,7 +261,7 @@ absl::StatusOr<Expansion> ExtendTrials(const SweepDefinition& definition, const 
 std::vector<std::string> PathsAtAnEdge(const SweepDefinition& definition, const Expansion& trials,
                                        const std::vector<int>& group, int winner) {
   std::vector<std::string> paths;
-  for (const FieldAtEdge& edge : EdgesOf(definition.sweep, trials, group, winner)) {
+  for (const FieldAtEdge& edge : EdgesOf(definition, trials, group, winner)) {
     paths.push_back(edge.dimension.axis.path());
   }
   return paths;

@@ -75,6 +75,19 @@ absl::StatusOr<SearchRange> SearchRange::Of(const Axis& axis, const FieldDescrip
   return SearchRange(axis, rules, whole);
 }
 
+SearchRange SearchRange::KeepingItsSign() const {
+  SearchRange range = *this;
+  if (!log_ && min_ >= 0 && !(rules_.has_min() && rules_.min() >= 0)) {
+    range.rules_.set_min(0);
+    range.rules_.clear_exclusive_min();
+  }
+  if (max_ <= 0 && !(rules_.has_max() && rules_.max() <= 0)) {
+    range.rules_.set_max(0);
+    range.rules_.clear_exclusive_max();
+  }
+  return range;
+}
+
 double SearchRange::Scaled(double value) const { return log_ ? std::log(value) : value; }
 double SearchRange::Unscaled(double scaled) const { return log_ ? std::exp(scaled) : scaled; }
 

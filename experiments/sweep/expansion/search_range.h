@@ -26,6 +26,9 @@ class SearchRange {
   static absl::StatusOr<SearchRange> Of(const Axis& axis,
                                         const google::protobuf::FieldDescriptor& field);
 
+  // Returns the same range, whose extensions end at 0 unless it has values on both sides of that.
+  SearchRange KeepingItsSign() const;
+
   // Returns the value at `share` of the range, or nothing if rounding has made it invalid.
   std::optional<std::string> At(double share) const;
 

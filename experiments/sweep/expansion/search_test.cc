@@ -108,6 +108,20 @@ TEST(SearchRangeTest, AWinnerIsAtAnEdgeUntilATrialBeyondItHasLost) {
   EXPECT_EQ(RangeOf("algorithm.config.blend", 0.1, 1, true).EdgeOf(0, {0.5}, {}), 0);
 }
 
+TEST(SearchRangeTest, AFieldWithoutLimitsIsNotExtendedAcrossZero) {
+  const auto range = [](double min, double max) {
+    Axis axis;
+    axis.set_min(min);
+    axis.set_max(max);
+    return SearchRange::Of(axis, *Axis::descriptor()->FindFieldByName("min")).value();
+  };
+  EXPECT_THAT(range(0, 1).Beyond(0.1, -1, 2), ElementsAre("-0.2", "-0.5"));
+  EXPECT_THAT(range(0, 1).KeepingItsSign().Beyond(0.1, -1, 2), ElementsAre("0.05", "0"));
+  EXPECT_EQ(range(0, 1).KeepingItsSign().EdgeOf(0, {0.5}, {}), 0);
+  EXPECT_THAT(range(-1, 0).KeepingItsSign().Beyond(-0.1, 1, 1), ElementsAre("0"));
+  EXPECT_THAT(range(-1, 1).KeepingItsSign().Beyond(-1, -1, 1), ElementsAre("-2"));
+}
+
 TEST(SearchRangeTest, ExtendsWithinTheValidValues) {
   EXPECT_THAT(RangeOf("algorithm.config.outer_lr", 1e-2, 1e2, true).Beyond(1e-2, -1, 2),
               ElementsAre("0.001", "0.0001"));

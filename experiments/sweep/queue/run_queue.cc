@@ -364,9 +364,9 @@ absl::Status RunQueue::Ended(Running* running, int wait_status) {
   RETURN_IF_ERROR(directory_.WriteOutcome(run.id, outcome));
   Settle(run, outcome.state);
   std::string line = absl::StrFormat("%-11s  %s", RunStateName(outcome.state), NameOf(run));
-  const auto metric = ReadMetric(path, sweep_.metric());
+  const auto metric = ReadMetric(path, ShownMetric());
   if (outcome.state == RunState::kDone && metric) {
-    absl::StrAppendFormat(&line, ": %s %.5g", sweep_.metric(), *metric);
+    absl::StrAppendFormat(&line, ": %s %.5g", ShownMetric(), *metric);
   }
   absl::StrAppend(&line, ", ", DurationText(seconds));
   if (!outcome.reason.empty()) absl::StrAppend(&line, "\n  ", outcome.reason);
@@ -384,12 +384,12 @@ absl::Status RunQueue::Ended(Running* running, int wait_status) {
 void RunQueue::Settle(const SweepRun& run, RunState state) {
   settled_[run.id] = state;
   if (state != RunState::kDone) return;
-  const auto metric = ReadMetric(directory_.RunPath(run.id), sweep_.metric());
+  const auto metric = ReadMetric(directory_.RunPath(run.id), ShownMetric());
   if (!metric) return;
-  const double sign = sweep_.larger_is_better() ? -1 : 1;
+  const double sign = PrefersLarger(sweep_, ShownMetric()) ? -1 : 1;
   if (best_metric_ && sign * *metric >= sign * *best_metric_) return;
   best_metric_ = metric;
-  best_ = absl::StrFormat("%s %.5g (%s)", sweep_.metric(), *metric, NameOf(run));
+  best_ = absl::StrFormat("%s %.5g (%s)", ShownMetric(), *metric, NameOf(run));
 }
 
 void RunQueue::Show() {

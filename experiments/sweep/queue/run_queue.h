@@ -30,6 +30,7 @@ struct QueueOptions {
   bool resume = false;        // whether to continue runs that were interrupted
   bool retry_failed = false;  // whether to run once more what had failed before
   bool fail_fast = false;     // whether to stop at the first failure
+  bool runs_trials = false;   // whose progress shows the metric that ranks them
 
   // Returns the command for a run that may use so many cores.
   std::function<std::vector<std::string>(const SweepRun& run, int cores)> command;
@@ -57,6 +58,10 @@ class RunQueue {
   absl::StatusOr<QueueEnd> Run(const Expansion& expansion);
 
  private:
+  const std::string& ShownMetric() const {
+    return options_.runs_trials ? sweep_.tune_metric() : sweep_.metric();
+  }
+
   struct Running {
     const SweepRun* run;
     std::unique_ptr<FileLock> claim;
