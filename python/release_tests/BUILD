@@ -149,6 +149,8 @@ release_test(
     name = "gpus",
     srcs = GPUS,
     data = [
+        "faulty_gpus.py",
+        "full_gpus.py",
         "gpus.py",
         "sync_counts.py",
         "//tools/referee:files",

@@ -45,7 +45,7 @@ class NamesNoDevice(starling.Algorithm):
 
     def step(self, w):
         self.mix.end()
-        self.total += torch.randn(len(w.x), generator=w.random) / 10
+        self.total += torch.randn(len(w.x), generator=w.random) * 0.1
         mask = torch.empty_like(w.x).bernoulli_(0.8, generator=w.shared_random)
         w.update(mask * w.g + self.total)
 
