@@ -248,6 +248,24 @@ class LoneSaveTest(unittest.TestCase):
                 self.assertTrue(is_on_gpu)
                 workers.assert_same(average, expected, 0)
 
+    @workers.on(4)
+    def test_it_does_so_in_one_job_whose_state_stays_on_the_gpus(self):
+        group, _ = dist.new_subgroups(2)
+        delayed = {"mixing.every_steps": 4, "algorithm.config.delay": 2}
+        for method, settings in ("slow_link", {}), ("low_bandwidth", {}), ("diloco", delayed):
+            model = starling.DataParallel(
+                ragged_net(), method=f"methods/{method}", group=group, set=settings
+            )
+            optimizer = apis.adamw(model)
+            workers.train(model, optimizer, range(8))
+            torch.cuda.synchronize()
+            save_alone_beside_full_caches(optimizer, method)
+            workers.train(model, optimizer, range(8, 12))
+            model.average()
+            self.assertTrue(workers.flat(model).isfinite().all())
+            model.close()
+            torch.cuda.empty_cache()
+
 
 class DoctorTest(unittest.TestCase):
     @workers.on(1)

@@ -19,7 +19,7 @@ from starling._loop.engine import _compressed_average
 from starling._loop.engine._elastic_membership import ElasticMembership
 from starling._loop.engine._membership import FixedMembership, Membership
 from starling._loop.engine._model_sync import ModelSync
-from starling._loop.engine._state_placement import StatePlacement, StateSize
+from starling._loop.engine._state_placement import DrainReserve, StatePlacement, StateSize
 from starling._loop.lanes._exchange_layout import WHOLE, ExchangeLayout
 from starling._loop.lanes._interfaces import StepEngine
 from starling._loop.lanes._lane_engine import LaneEngine
@@ -79,6 +79,7 @@ class Session:
         self._earlier_bytes = 0  # sent by other engines than the present one
         self._hooks: list[RemovableHandle] = []
         self._lanes: Lanes | None = None
+        self._drain_reserve: DrainReserve | None = None
         self._gloo_failure: str | None = None  # None until gloo is probed
         self.has_changed_recipe = False  # The lanes and the connections are still the other one's.
 
@@ -191,14 +192,19 @@ class Session:
         with self.abort_on_error():
             if self.exchange_layout.lanes:
                 self._lanes = Lanes(self.mesh, self.plan, self.exchange_layout, self._has_gloo())
-                self._reserve_for_drain(self._lanes)
+                self._prepare_drains(self._lanes)
             self.membership.open(self.exchange_layout, self._lanes)
 
-    def _reserve_for_drain(self, lanes: Lanes) -> None:
-        """A script that saves alone under all-reduce must be able to do so after the change."""
-        is_on_gpu = self.parameters.device.type == "cuda" and not self.facts.offloads
-        if self.options.is_node_stage and is_on_gpu:
+    def _prepare_drains(self, lanes: Lanes) -> None:
+        """Lets a rank save alone beside full caches, also if the state must stay on the GPU."""
+        self._drain_reserve = None
+        device = self.parameters.device
+        if device.type != "cuda" or self.facts.offloads or self.plan.may_move_state:
+            return
+        if self.options.is_node_stage:  # The choice of that stage has counted the workspace.
             lanes.reserve_for_drain(self.outer_state_size().workspace_bytes())
+        elif self.facts.stays_in_flight:
+            self._drain_reserve = DrainReserve(device)
 
     def _close_lanes(self, wait: bool) -> None:
         lanes = self._lanes
@@ -346,6 +352,8 @@ class Session:
 
     def place_state(self, has_trained: bool) -> None:
         """Lets method="auto" move the outer state, before the step's update."""
+        if self._lanes and self._drain_reserve and self._drain_reserve.is_due(self):
+            self._lanes.reserve_for_drain(self.outer_state_size().workspace_bytes())
         if self.plan.moves_state:
             with self.abort_on_error():
                 self._placement.before_update(self, has_trained, self.engine.mixes())

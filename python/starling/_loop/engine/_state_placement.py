@@ -82,11 +82,28 @@ def _size_text(size_bytes: int) -> str:
     return f"{max(0, size_bytes) / 1e6:,.1f} MB"
 
 
+def _has_room_for(size_bytes: int, device: torch.device) -> bool:
+    """Whether that is at most half of what the job's peak so far leaves free."""
+    return _has_statistics() and size_bytes <= (_usable_bytes(device) - _peak_bytes(device)) / 2
+
+
 def has_room_on_gpu(size: StateSize, device: torch.device) -> bool:
-    """Whether a state takes at most half of what the job's peak so far leaves free."""
-    if not _has_statistics():
-        return False
-    return size.gpu_bytes() <= (_usable_bytes(device) - _peak_bytes(device)) / 2
+    return _has_room_for(size.gpu_bytes(), device)
+
+
+class DrainReserve:
+    """Decides once whether a GPU keeps a workspace for the drain of a state that cannot move."""
+
+    def __init__(self, device: torch.device) -> None:
+        self._device = device
+        self._steps = 0
+
+    def is_due(self, state: MovableState) -> bool:
+        """Counts a step. The job's own peak is known before the reserve could displace it."""
+        self._steps += 1
+        if self._steps != _STEPS_UNTIL_PEAK:
+            return False
+        return _has_room_for(state.outer_state_size().workspace_bytes(), self._device)
 
 
 class StatePlacement:
