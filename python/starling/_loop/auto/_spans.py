@@ -48,7 +48,8 @@ class Span(NamedTuple):
     def times(self) -> SpanTimes:
         """The span must have passed."""
         seconds = _instants.elapsed_ms(self.begin.instant, self.end.instant) / 1e3
-        on_host = self.end.site_waited_seconds - self.begin.site_waited_seconds
+        # A site that joins anew counts its waits from 0 again.
+        on_host = max(0, self.end.site_waited_seconds - self.begin.site_waited_seconds)
         # The GPU has reached the span later than the host, by as much as it has needed less time.
         lag = self.end.host_seconds - self.begin.host_seconds - seconds
         hidden = 0 if isinstance(self.end.instant, float) else max(0, min(on_host, lag))
