@@ -15,11 +15,13 @@ constexpr double kCpuBytesPerMs = 2e7;
 
 // The bytes that a synchronization moves for each parameter, by tests/peers/sync_cost.
 constexpr double kBytesOfOuterStep = 268;
+constexpr double kBytesOfOuterStepOnHost = 77;  // which fuses the passes into 2.4 sweeps
 constexpr double kBytesOfMessage = 25;
 constexpr double kBytesOfGathering = 54;  // from the node's other processes
 
-// What the host needs for a fragment, whatever its size.
-constexpr double kMsPerFragment = 0.5;
+// What the host needs to launch a fragment's kernels, and for a turn, whatever their sizes.
+constexpr double kMsPerFragmentOnGpu = 0.5;
+constexpr double kMsPerTurn = 1;
 
 double MsToMove(double bytes, const ModelSize& model) {
   return bytes / (model.on_gpu ? kGpuBytesPerMs : kCpuBytesPerMs);
@@ -37,10 +39,11 @@ double ProcessesPerNode(const JobMeasurement& job) {
 double EstimatedCompressionMs(const JobMeasurement& job, const ModelSize& model,
                               int64_t fragments) {
   const double processes = ProcessesPerNode(job);
-  const double of_share = kBytesOfOuterStep + kBytesOfMessage * (CountNodes(job) - 1);
+  const double of_step = model.on_gpu ? kBytesOfOuterStep : kBytesOfOuterStepOnHost;
+  const double of_share = of_step + kBytesOfMessage * (CountNodes(job) - 1);
   const double bytes = of_share / processes + (processes > 1 ? kBytesOfGathering : 0);
-  return MsToMove(bytes * model.parameters, model) +
-         kMsPerFragment * static_cast<double>(fragments);
+  const double launches_ms = kMsPerFragmentOnGpu * static_cast<double>(fragments);
+  return MsToMove(bytes * model.parameters, model) + (model.on_gpu ? launches_ms : 0);
 }
 
 // Returns the job in which each node is one worker, with the pace of its slowest process.
@@ -108,6 +111,7 @@ std::vector<MethodCandidate> CandidatesOfAuto(const JobMeasurement& job, const M
   }
   recipe.exchange_mb = (CountNodes(job) - 1) * model.message_mb;
   recipe.compression_ms = EstimatedCompressionMs(job, model, recipe.fragments);
+  recipe.turn_ms = kMsPerTurn;
   candidates.push_back(LocalStepsCandidate(kRecipeMethod, recipe));
   return candidates;
 }

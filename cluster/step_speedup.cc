@@ -17,7 +17,7 @@ struct SpeedupRow {
 
 // The means over 2 to 8 workers on IID text, from tests/peers/payoff/regimes.py. The first row is
 // the limit for long runs. The third is that of its largest model, since the tiny ones lose less to
-// the interval than real_run.py does. Sites of release 0.6.0 have these rows, so they must stay.
+// the interval than larger ones do. Sites of release 0.6.0 have these rows, so they must stay.
 constexpr SpeedupRow kSpeedupTable[] = {
     {0.5, 0.92}, {2, 0.83}, {8, 0.73}, {32, 0.53}, {128, -0.29}};
 constexpr double kTableSteps = 1024;
