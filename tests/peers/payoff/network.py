@@ -9,14 +9,10 @@ import sys
 from pathlib import Path
 from typing import NoReturn
 
-from tests.netcluster import wire
-
 INTERFACE = "wan"
 _CLONE_NEWNET = 0x40000000
 _CLONE_NEWUTS = 0x04000000
 _SKIPPED = 77
-_QUEUE_SECONDS = 0.25
-_JUMBO_FRAME = 9000  # bytes; the thread that carries the frames takes its time from the sites
 _libc = ctypes.CDLL(None)
 
 
@@ -94,25 +90,3 @@ class Network:
 
     def enter(self, site: int) -> None:
         enter_namespace(self._namespaces[site])
-
-
-class DistantNetwork:
-    """Like Network, with a round trip. A thread of this process carries the frames."""
-
-    def __init__(self, sites: int, bytes_per_second: float, round_trip_seconds: float) -> None:
-        self._namespaces = []
-        ports = []
-        for site in range(sites):
-            self._namespaces.append(enter_new_namespace())
-            ports.append(wire.open_port(INTERFACE))
-            run_command(f"ip address add {address(site)}/24 dev {INTERFACE}")
-            queue = f"txqueuelen {wire.LONGEST_QUEUE}"
-            run_command(f"ip link set {INTERFACE} mtu {_JUMBO_FRAME} {queue} up")
-        link = wire.Link(round_trip_seconds / 2, 8 * bytes_per_second, queue=_QUEUE_SECONDS)
-        self._wire = wire.Wire(ports, link)
-
-    def enter(self, site: int) -> None:
-        enter_namespace(self._namespaces[site])
-
-    def close(self) -> None:
-        self._wire.close()

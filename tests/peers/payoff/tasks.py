@@ -1,4 +1,4 @@
-"""The small tasks. Unless one says otherwise, its `rates` are the best for all-reduce."""
+"""The datasets and the tasks that several benchmarks share."""
 
 import argparse
 import gzip
@@ -9,7 +9,7 @@ from pathlib import Path
 import torch
 from torch import nn
 
-from tests.peers.payoff.models import LargerGpt, TinyGpt
+from tests.peers.payoff.models import LargerGpt
 from tests.peers.payoff.training import Examples, Task
 
 SHAKESPEARE = "tinyshakespeare/input.txt"
@@ -61,22 +61,6 @@ def as_tensor(data: bytes) -> torch.Tensor:
 def upper_case_tokens(text: bytes) -> torch.Tensor:
     """Maps a text to 64 characters."""
     return (as_tensor(text.upper()).long() - 31).clamp(0, 63)
-
-
-class Text(Task):
-    """The tiny GPT from scratch on Tiny Shakespeare."""
-
-    steps = 512
-    batch = 4
-    rates = {1: 0.014, 2: 0.02, 4: 0.02}
-    width = 32
-
-    def __init__(self, args: argparse.Namespace) -> None:
-        tokens = upper_case_tokens(read_data(args, SHAKESPEARE))
-        self.train, self.test = split_windows(tokens, context=16, test_size=1024)
-
-    def net(self) -> nn.Module:
-        return TinyGpt(self.width)
 
 
 class FineTuningTask(Task):
