@@ -100,7 +100,8 @@ class TasksTest(unittest.TestCase):
             figure = directory / "figures/validation_loss_over_tuned_lr.svg"
             points = [len(one.get("points").split()) for one in elements(figure, "polyline")]
             self.assertEqual(max(points, default=0) > 2, is_connected)
-            self.assertEqual([one.get("fill") for one in elements(figure, "circle")].count("none"), 1)
+            rings = [one for one in elements(figure, "circle") if one.get("fill") == "none"]
+            self.assertEqual(len(rings), 1)
             tuning, _, final = said.partition("tuning is over")
             self.assertRegex(tuning, r"done .*: validation/loss \d")
             self.assertNotIn(": eval_loss", tuning)

@@ -403,8 +403,8 @@ std::string ResultsText(const Sweep& sweep, const Expansion& expansion,
     return a.first == b.first;
   };
   if (std::adjacent_find(comparisons.begin(), comparisons.end(), has_rival) != comparisons.end()) {
-    absl::StrAppend(&text, "  The correction is for these tests alone. The report corrects for ",
-                    "its own tests,\n  so its verdicts may differ.\n");
+    absl::StrAppend(&text, "  The correction is for these tests alone. The report corrects for\n",
+                    "  its own tests, so its verdicts may differ.\n");
   }
   return text;
 }

@@ -120,7 +120,7 @@ TEST_F(ResultsTest, AMeanIsNotOverThoseOnlyThatHaveReachedTheTarget) {
   EXPECT_THAT(text, HasSubstr("and the first cannot be compared: with, comma"));
   for (const auto& line : absl::StrSplit(text, '\n')) EXPECT_LE(line.size(), 80u) << line;
   EXPECT_THAT(SummaryCsv(sweep_, expansion_, rows), HasSubstr("\"with, comma\",0.1,1,0,1,,,,1,"));
-  EXPECT_THAT(DifferencesCsv(sweep_, expansion_, rows), HasSubstr("steps_to_target,0,,,,,,\n"));
+  EXPECT_THAT(DifferencesCsv(sweep_, expansion_, rows), HasSubstr("steps_to_target,0,,,,,,,each"));
 }
 
 TEST_F(ResultsTest, MethodsAreComparedWithinTheirTask) {
