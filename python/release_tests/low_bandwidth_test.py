@@ -188,7 +188,7 @@ class AutoTest(unittest.TestCase):
         loop = auto()
         text = printed_by(loop, range(10))
         settings = ast.literal_eval(re.search(r'"methods/slow_link", set=(\{.*?\})', text)[1])
-        self.assertEqual(settings, {"mixing.every_steps": 29, "algorithm.config.delay": 1})
+        self.assertEqual(settings, {"mixing.every_steps": 29, "algorithm.config.delay": 2})
         with loop.api.averaged(exact=False):
             weights = copy.deepcopy(loop.model.state_dict())
         state = copy.deepcopy(loop.optimizer.state_dict())
@@ -218,7 +218,7 @@ class AutoTest(unittest.TestCase):
         for module in net(), fully_shard(net(), mesh=mesh):
             model = starling.DataParallel(module, method="auto", group=mesh)
             train(model, apis.adamw(model), range(18))
-            self.assertEqual(model.history["choice"][-1]["every_steps"], 5)
+            self.assertEqual(model.history["choice"][-1]["every_steps"], 4)
             with model.averaged(exact=False), torch.no_grad():
                 results.append(loss(model, 0, rank=0))
             model.average()

@@ -94,6 +94,9 @@ EDITS: dict[str, dict[str, dict[str, str]]] = {
             **_SCHEDULE,
             "optimizer, set=settings)": f"optimizer, set=settings, {_PROCESS})",
             '"auto", set=settings)': f'"auto", set=settings, {_PROCESS})',
+            # Revision 2 counts a turn's fixed cost, and so chooses otherwise.
+            '29, "algorithm.config.delay": 1}': '29, "algorithm.config.delay": 2}',
+            '["every_steps"], 5)': '["every_steps"], 4)',
         },
         # These cases compare with revision 1 of the recipe, which the option must restore.
         "python/release_tests/slow_link_test.py": {
