@@ -6,7 +6,7 @@ package(default_visibility = [
     "//tests:__subpackages__",
 ])
 
-starling_library(name = "report_input", srcs = [])
+starling_library(name = "report_input", srcs = [], deps = ["//experiments/output:equivalents"])
 
 starling_library(
     name = "analysis",
