@@ -14,7 +14,7 @@ from typing import Any, NamedTuple, TypeVar
 import torch.distributed as dist
 
 from starling import _installation
-from starling._doctor._partner import Partner
+from starling._doctor._partner import PartnerProcess
 from starling._errors import RunError
 from starling._loop._training_mixin import TrainingMixin
 
@@ -44,14 +44,14 @@ def _first_of_free_ports(count: int) -> int:
     raise RunError(f"found no {count} consecutive free TCP ports on {_LOOPBACK}")
 
 
-class Folders(NamedTuple):
+class SiteFolders(NamedTuple):
     """The values of site= for one run."""
 
     own: str
     partner: str
 
 
-def _write_folders(parent: Path, lanes: int) -> Folders:
+def _write_folders(parent: Path, lanes: int) -> SiteFolders:
     ports_of_site = _PORTS_BEFORE_LANES + lanes
     first = _first_of_free_ports(2 * ports_of_site)
     ports = [first, first + ports_of_site]
@@ -61,7 +61,7 @@ def _write_folders(parent: Path, lanes: int) -> Folders:
     ended = subprocess.run(command, capture_output=True, text=True, check=False)
     if ended.returncode != 0:
         raise RunError(f"`starling sites` has failed: {ended.stderr.strip()}")
-    return Folders(*(str(folder / "sites" / f"{_LOOPBACK}_{port}") for port in ports))
+    return SiteFolders(*(str(folder / "sites" / f"{_LOOPBACK}_{port}") for port in ports))
 
 
 def _from_first_process(make: Callable[[], _T]) -> _T:
@@ -90,12 +90,14 @@ class Loopback:
 
     def __init__(self) -> None:
         self._resources = contextlib.ExitStack()
-        self._partner: Partner | None = None  # only in the first process, from the first run on
+        self._partner: PartnerProcess | None = (
+            None  # only in the first process, from the first run on
+        )
 
     def _start_run(self, work: Callable[..., object], lanes: int) -> str:
         if self._partner is None:
             self._folder = Path(self._resources.enter_context(tempfile.TemporaryDirectory()))
-            self._partner = Partner(self._folder)
+            self._partner = PartnerProcess(self._folder)
             self._resources.callback(self._partner.close)
         folders = _write_folders(self._folder, lanes)
         self._partner.start(work, folders.partner)

@@ -54,7 +54,7 @@ class Channel:
 
     @contextlib.contextmanager
     def turn(self) -> Iterator[None]:
-        """The partner's side of `Partner.give_turn`."""
+        """The partner's side of `PartnerProcess.give_turn`."""
         self.receive()
         yield
         self.send(None)
@@ -72,7 +72,7 @@ def _environment() -> dict[str, str]:
     }
 
 
-class Partner:
+class PartnerProcess:
     """Starts the process, which keeps its output in `folder`."""
 
     def __init__(self, folder: Path) -> None:

@@ -14,7 +14,7 @@ import torch.distributed as dist
 from starling._doctor import _site_run
 from starling._doctor._late_copies import LateCopies
 from starling._doctor._loopback import Loopback
-from starling._doctor._site_run import INTERVAL, STEPS, Outcome, Setup
+from starling._doctor._site_run import INTERVAL, STEPS, SiteResult, RunSettings
 from starling._doctor._verdict import FAILED, OK, SKIPPED, Verdict, count_unequal
 from starling._loop._data_parallel import DataParallel
 
@@ -26,14 +26,14 @@ _MOST_AVERAGE_ERROR = 0.19
 _MORE_THAN_ANY_GPU = 1 << 50  # bytes
 
 
-class _Outcomes(NamedTuple):
+class _SiteResults(NamedTuple):
     """Those of the two sites of a run."""
 
-    gpu: Outcome
-    host: Outcome
+    gpu: SiteResult
+    host: SiteResult
 
 
-def _unequal_state(outcomes: _Outcomes) -> str | None:
+def _unequal_state(outcomes: _SiteResults) -> str | None:
     gpu, host = outcomes
     vectors = {
         "outer model": (gpu.outer_model, host.outer_model),
@@ -47,13 +47,13 @@ def _unequal_state(outcomes: _Outcomes) -> str | None:
     return None
 
 
-def _progress_along(site: int, outcome: Outcome) -> torch.Tensor:
+def _progress_along(site: int, outcome: SiteResult) -> torch.Tensor:
     """Returns how far the weights of `outcome` have followed the gradients of `site`."""
     change = _site_run.initial_weights() - outcome.averages.own
     return change.dot(_site_run.mean_gradient(site))
 
 
-def _imbalance(outcomes: _Outcomes) -> str | None:
+def _imbalance(outcomes: _SiteResults) -> str | None:
     """The states also agree if the GPU encodes wrongly, or if its weights miss the outer steps."""
     ratio = float(_progress_along(1, outcomes.gpu) / _progress_along(0, outcomes.host))
     if abs(ratio - 1) <= _MOST_IMBALANCE:
@@ -61,7 +61,7 @@ def _imbalance(outcomes: _Outcomes) -> str | None:
     return f"the GPU learns {ratio:.2f} times as much from the host as the host from it"
 
 
-def _judge_state(outcomes: _Outcomes, places: list[bool], success: str) -> Verdict:
+def _judge_state(outcomes: _SiteResults, places: list[bool], success: str) -> Verdict:
     """`places` says after each of the run's intervals whether the state must be on the GPU."""
     found = outcomes.gpu.is_on_gpu[INTERVAL - 1 :: INTERVAL]
     for interval, (is_on_gpu, expected) in enumerate(zip(found, places, strict=True), 1):
@@ -73,7 +73,7 @@ def _judge_state(outcomes: _Outcomes, places: list[bool], success: str) -> Verdi
     return Verdict(OK, success)
 
 
-def _judge_average(outcomes: _Outcomes) -> Verdict:
+def _judge_average(outcomes: _SiteResults) -> Verdict:
     _, exact, compressed = outcomes.gpu.averages
     if count := count_unequal(compressed, outcomes.host.averages.compressed):
         return Verdict(FAILED, f"it differs from the host's in {count:,} of {len(exact):,} values")
@@ -95,10 +95,10 @@ class SiteChecks:
 
     def _run(
         self,
-        setup: Setup,
+        setup: RunSettings,
         offload: bool | None,
         before_step: Callable[[int], None] = lambda _: None,
-    ) -> _Outcomes:
+    ) -> _SiteResults:
         def steps(model: DataParallel) -> Iterator[int]:
             for step in self._loopback.steps(model, STEPS):
                 before_step(step)
@@ -107,30 +107,30 @@ class SiteChecks:
         work = functools.partial(_site_run.train_as_partner, setup)
         with self._loopback.run(work, setup.lanes) as site:
             outcome = _site_run.train(setup, site, self._device, offload, steps)
-        return _Outcomes(outcome, self._loopback.result())
+        return _SiteResults(outcome, self._loopback.result())
 
-    def _outer_steps(self, setup: Setup, offload: bool = False) -> Verdict:
+    def _outer_steps(self, setup: RunSettings, offload: bool = False) -> Verdict:
         outcomes = self._run(setup, offload)
         success = f"{len(outcomes.gpu.outer_model):,} values have the host's bits"
         return _judge_state(outcomes, 3 * [not offload], success)
 
     def float32_state(self) -> Verdict:
-        return self._outer_steps(Setup(self._lanes, has_bfloat16_state=False))
+        return self._outer_steps(RunSettings(self._lanes, has_bfloat16_state=False))
 
     def bfloat16_state(self) -> Verdict:
-        return self._outer_steps(Setup(self._lanes))
+        return self._outer_steps(RunSettings(self._lanes))
 
     def bfloat16_weights(self) -> Verdict:
-        return self._outer_steps(Setup(self._lanes, weight_type=torch.bfloat16))
+        return self._outer_steps(RunSettings(self._lanes, weight_type=torch.bfloat16))
 
     def offloaded_state(self) -> Verdict:
-        return self._outer_steps(Setup(self._lanes), offload=True)
+        return self._outer_steps(RunSettings(self._lanes), offload=True)
 
     def pinned_messages(self) -> Verdict:
         if self._device.type != "cuda":
             return Verdict(SKIPPED, "messages are pinned only under CUDA")
         with LateCopies(self._device) as late:
-            outcomes = self._run(Setup(self._lanes), offload=False)
+            outcomes = self._run(RunSettings(self._lanes), offload=False)
         if not (late.copies_to_host and late.copies_to_gpu):
             return Verdict(FAILED, "the messages do not pass through pinned memory")
         copies = late.copies_to_host + late.copies_to_gpu
@@ -146,9 +146,9 @@ class SiteChecks:
                     torch.empty(_MORE_THAN_ANY_GPU, dtype=torch.uint8, device=self._device)
 
         torch.cuda.reset_peak_memory_stats(self._device)  # Earlier checks are not this job's peak.
-        outcomes = self._run(Setup(self._lanes), offload=None, before_step=fail_an_allocation)
+        outcomes = self._run(RunSettings(self._lanes), offload=None, before_step=fail_an_allocation)
         success = "the host's bits, after a move to the GPU and back"
         return _judge_state(outcomes, [True, True, False], success)
 
     def compressed_average(self) -> Verdict:
-        return _judge_average(self._run(Setup(self._lanes), offload=False))
+        return _judge_average(self._run(RunSettings(self._lanes), offload=False))

@@ -30,7 +30,7 @@ _WEIGHT_SCALE = 0.1
 _LEARNING_RATE = 1e-2
 
 
-class Setup(NamedTuple):
+class RunSettings(NamedTuple):
     """What both sites of a run agree on."""
 
     lanes: int
@@ -46,7 +46,7 @@ class Averages(NamedTuple):
     compressed: torch.Tensor
 
 
-class Outcome(NamedTuple):
+class SiteResult(NamedTuple):
     """What a site has at the end, as flat tensors on the host."""
 
     outer_model: torch.Tensor
@@ -93,12 +93,12 @@ def _averages(model: DataParallel) -> Averages:
 
 
 def train(
-    setup: Setup,
+    setup: RunSettings,
     site: str,
     device: torch.device,
     offload: bool | None,
     steps: Callable[[DataParallel], Iterator[int]],
-) -> Outcome:
+) -> SiteResult:
     module = _FixedGradients().to(device, setup.weight_type)
     settings = {**SETTINGS, "algorithm.config.bfloat16_state": setup.has_bfloat16_state}
     model = DataParallel(
@@ -114,10 +114,10 @@ def train(
             optimizer.zero_grad()
             is_on_gpu.append(state.is_on_gpu)
         averages = _averages(model)
-        return Outcome(state.outer_model(), state.outer_momentum(), averages, is_on_gpu)
+        return SiteResult(state.outer_model(), state.outer_momentum(), averages, is_on_gpu)
 
 
-def train_as_partner(setup: Setup, site: str, _: Channel) -> Outcome:
+def train_as_partner(setup: RunSettings, site: str, _: Channel) -> SiteResult:
     def steps(model: DataParallel) -> Iterator[int]:
         return model.steps(STEPS, idle_steps=False)
 
