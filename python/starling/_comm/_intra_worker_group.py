@@ -12,6 +12,7 @@ import torch.distributed as dist
 
 from starling import _torch_internals
 from starling._comm import _waits
+from starling._comm import _gloo_threads
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import RunError
 from starling._gpu import _device
@@ -107,10 +108,10 @@ class IntraWorkerGroup:
         if len(mesh.worker_ranks) == 1:
             return cls(None)
         store = mesh.new_worker_store().as_torch_store()
+        processes = len(mesh.worker_ranks)
         try:
-            return cls(
-                dist.ProcessGroupGloo(store, mesh.rank_in_worker, len(mesh.worker_ranks), _NO_LIMIT)
-            )
+            with _gloo_threads.without_preemption():
+                return cls(dist.ProcessGroupGloo(store, mesh.rank_in_worker, processes, _NO_LIMIT))
         except RuntimeError as error:
             raise RunError(
                 "the processes of this worker could not connect over gloo; name their network "

@@ -15,7 +15,7 @@ from typing import NoReturn, TypeVar
 import torch
 import torch.distributed as dist
 
-from starling._comm import _failure_attribution, _timeline, _waits, _watchdog
+from starling._comm import _failure_attribution, _gloo_threads, _timeline, _waits, _watchdog
 from starling._comm._communicator import Call, Communicator
 from starling._comm._group_pool import ProcessGroupLease
 from starling._comm._script_group_timeouts import ScriptGroupTimeouts
@@ -118,7 +118,10 @@ class ProcessGroupCommunicator(Communicator):
         group_timeout = _duration(math.inf) if self._timeouts else with_margin
 
         def connect(members: Sequence[int]) -> "dist.ProcessGroup | None":
-            with without_nccl_watchdog() if self._timeouts else contextlib.nullcontext():
+            with (
+                without_nccl_watchdog() if self._timeouts else contextlib.nullcontext(),
+                _gloo_threads.without_preemption() if self._is_gloo else contextlib.nullcontext(),
+            ):
                 group = mesh.new_group(members, group_timeout, backend)
             if mesh.worker not in members:
                 return None
