@@ -19,6 +19,9 @@ LONGEST_QUEUE = 32767  # frames; current kernels refuse a larger txqueuelen
 
 _SET_UP = 0x400454CA  # TUNSETIFF of linux/if_tun.h, with IFF_TAP and IFF_NO_PI
 _FRAMES_ALONE = 0x0002 | 0x1000
+_OFFLOAD_HEADER = 0x4000  # IFF_VNET_HDR
+_SET_OFFLOADS = 0x400454D0  # TUNSETOFFLOAD, with TUN_F_CSUM and TUN_F_TSO4
+_CHECKSUMS_AND_SEGMENTATION = 0x01 | 0x02
 _PER_TURN = 64  # frames that are read before others may go on
 
 
@@ -31,10 +34,16 @@ class Link:
     per_pair: bool = False  # every two hosts have the whole rate, and not every sender
 
 
-def open_port(name: str) -> int:
-    """Creates the network card `name`, and returns the file from which its frames come."""
+def open_port(name: str, offloads: bool = False) -> int:
+    """Creates the network card `name`, and returns the file from which its frames come.
+
+    With `offloads`, a burst of frames comes as one packet behind a header, which Wire cannot read.
+    """
     port = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
-    fcntl.ioctl(port, _SET_UP, struct.pack("16sH22x", name.encode(), _FRAMES_ALONE))
+    flags = _FRAMES_ALONE | _OFFLOAD_HEADER if offloads else _FRAMES_ALONE
+    fcntl.ioctl(port, _SET_UP, struct.pack("16sH22x", name.encode(), flags))
+    if offloads:
+        fcntl.ioctl(port, _SET_OFFLOADS, _CHECKSUMS_AND_SEGMENTATION)
     return port
 
 

@@ -71,6 +71,11 @@ def _train_auto(worker: Worker) -> None:
         _train_auto_in_one_job(worker)
 
 
+def _train_ddp_with_defaults(worker: Worker) -> None:
+    model = DistributedDataParallel(worker.net)
+    worker.train(model, worker.new_optimizer(model.parameters()))
+
+
 def _train_ddp(worker: Worker) -> None:
     worker.settings = _DDP
     model = DistributedDataParallel(worker.net, **_DDP)
@@ -122,18 +127,23 @@ class Arm(NamedTuple):
     train: Callable[[Worker], None]
     models_per_step: float = 0  # roughly what it sends, which only sizes its short runs
     module: str | None = None  # what it imports from a package that the other arms do not need
+    # As under `chrt --batch 0`, which keeps gloo's threads from spinning. Starling sees to its own.
+    has_batch_policy: bool = False
 
 
 CLUSTER_PEERS = {
-    "ddp": Arm(_train_ddp, models_per_step=1),
-    "ddp_bf16": Arm(_train_ddp_in_bfloat16, models_per_step=0.5),
-    "powersgd": Arm(_train_powersgd, models_per_step=0.05),
-    "decent_dp": Arm(_train_decent_dp, models_per_step=1, module="decent_dp.ddp"),
+    "ddp_defaults": Arm(_train_ddp_with_defaults, models_per_step=1),
+    "ddp": Arm(_train_ddp, models_per_step=1, has_batch_policy=True),
+    "ddp_bf16": Arm(_train_ddp_in_bfloat16, models_per_step=0.5, has_batch_policy=True),
+    "powersgd": Arm(_train_powersgd, models_per_step=0.05, has_batch_policy=True),
+    "decent_dp": Arm(
+        _train_decent_dp, models_per_step=1, module="decent_dp.ddp", has_batch_policy=True
+    ),
     "gossip": Arm(_train_gossip, models_per_step=0.5),
 }
 ARMS = {
     ALONE: Arm(_train_alone),
     AUTO: Arm(_train_auto),
     **CLUSTER_PEERS,
-    TORCHFT: Arm(torchft_arm.train, module="torchft.local_sgd"),
+    TORCHFT: Arm(torchft_arm.train, module="torchft.local_sgd", has_batch_policy=True),
 }

@@ -1,33 +1,16 @@
-"""Delays the packets between two emulated hosts, since many kernels lack sch_netem."""
+"""Delays the packets between two emulated hosts, since many kernels lack sch_netem.
+
+The switch of tests/netcluster handles single frames, which would take too much of the two cores.
+"""
 
 import collections
 import contextlib
-import fcntl
 import os
 import select
-import struct
 import threading
 import time
 
-# From linux/if_tun.h.
-_TUNSETIFF = 0x400454CA
-_TUNSETOFFLOAD = 0x400454D0
-_IFF_TAP = 0x0002
-_IFF_NO_PI = 0x1000
-_IFF_VNET_HDR = 0x4000
-_TUN_F_CSUM = 0x01
-_TUN_F_TSO4 = 0x02
-
 _LARGEST_PACKET = 1 << 17
-
-
-def open_port(name: str) -> int:
-    """Creates a network card with segmentation offload, and returns the file of its packets."""
-    port = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
-    flags = _IFF_TAP | _IFF_NO_PI | _IFF_VNET_HDR
-    fcntl.ioctl(port, _TUNSETIFF, struct.pack("16sH22x", name.encode(), flags))
-    fcntl.ioctl(port, _TUNSETOFFLOAD, _TUN_F_CSUM | _TUN_F_TSO4)
-    return port
 
 
 class DelayLine:

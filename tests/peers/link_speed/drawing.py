@@ -7,7 +7,7 @@ from tests.peers.link_speed import speedups
 from tests.peers.link_speed.results import AUTO, CLUSTER, LABELS, LINKS, SITES, Results
 
 _TITLES = {CLUSTER: "Two nodes in one job", SITES: "Two sites"}
-_MARKERS = "osD^vPX"
+_MARKERS = "o<sD^vPX"
 _SHIFT = 0.025  # between systems, where links are 1 apart, so that error bars do not hide others
 
 

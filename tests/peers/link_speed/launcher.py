@@ -60,6 +60,8 @@ def _prepare_host(worker: Worker) -> None:
     """Does the part of a launcher, which precedes the clock."""
     run = worker.run
     assert run.link is not None
+    if ARMS[run.arm].has_batch_policy:
+        os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
     os.environ["GLOO_SOCKET_IFNAME"] = INTERFACE
     set_private_hostname(address(worker.rank))  # torchft tells its peers to connect to that name.
     if run.link.layout == CLUSTER:
@@ -77,7 +79,10 @@ def _train(worker: Worker, both_ended: Barrier | None = None) -> _WorkerReport:
     if both_ended is not None:
         both_ended.wait()  # The test would otherwise slow down this worker's last messages.
     has_loss = worker.rank == 0 and not worker.run.only_timed
-    return _WorkerReport(measurements, worker.settings, worker.test_loss() if has_loss else None)
+    settings = worker.settings
+    if ARMS[worker.run.arm].has_batch_policy:
+        settings = {**settings, "scheduling policy": "batch"}
+    return _WorkerReport(measurements, settings, worker.test_loss() if has_loss else None)
 
 
 def _outcome(reports: list[_WorkerReport], log: str = "", **details: object) -> Outcome:

@@ -125,8 +125,8 @@ class StoredResultsTest(unittest.TestCase):
         self._add(Run(AUTO, 1, 1000, _RATE, UNLIMITED), seconds=25, worth=2)
         self._add(Run("ddp", 1, 1000, _RATE, UNLIMITED), seconds=20, worth=2)
         text = report.as_markdown(Results(self.path))
-        self.assertIn("| DDP | **2.00** |", text)
-        self.assertIn("| 0.80 (DDP) |", text)
+        self.assertIn("| DDP, tuned | **2.00** |", text)
+        self.assertIn("| 0.80 (DDP, tuned) |", text)
         self.assertIn("| 25.0 | 25.0 | +0.0% | 1.62 | 1.35 to 1.75 | 1.60 | yes |", text)
 
 

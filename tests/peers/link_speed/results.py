@@ -14,7 +14,8 @@ CLUSTER = "cluster"
 SITES = "sites"
 LABELS = {
     AUTO: "Starling, auto",
-    "ddp": "DDP",
+    "ddp_defaults": "DDP, defaults",
+    "ddp": "DDP, tuned",
     "ddp_bf16": "DDP, bfloat16 hook",
     "powersgd": "DDP, PowerSGD",
     "decent_dp": "Decent-DP",

@@ -7,6 +7,7 @@ part of the workers' cores on a fast link, most of all from the methods that sen
 
 import os
 
+from tests.netcluster import wire
 from tests.peers.link_speed import delay_line
 from tests.peers.payoff.network import (
     INTERFACE,
@@ -59,7 +60,7 @@ class TwoHosts:
         for host in range(2):
             self.enter(host)
             if round_trip_seconds:
-                ports.append(delay_line.open_port(INTERFACE))
+                ports.append(wire.open_port(INTERFACE, offloads=True))
             _configure_card(host, bytes_per_second)
         if round_trip_seconds:
             self._delay_line = delay_line.DelayLine(ports, round_trip_seconds / 2)
