@@ -49,19 +49,44 @@ class GuidesTest(unittest.TestCase):
         for guide in GUIDES:
             self.assertIn(["cd", "examples"], commands(f"{guide}.md", "cd "), guide)
             text = (DOCS / f"{guide}.md").read_text()
-            named |= set(re.findall(r"[\w.]+\.(?:py|textproto|sbatch)\b", text))
+            named |= set(re.findall(r"[\w.]+\.(?:py|textproto|sbatch|sh)\b", text))
         self.assertIn("train.sbatch", named)
         named.remove("cluster.textproto")  # profile() writes it.
         self.assertLessEqual(named, set(os.listdir("examples")))
 
     def test_the_scripts_of_the_quickstart(self):
         starling("examples", ".")
-        allreduce, auto = (
-            numbers(forked_job.run(int(processes[-1]), *script, "--steps=32"))[-2:]
-            for _, processes, *script in commands("quickstart.md", "torchrun ")
+        ((_, processes, *script),) = commands("quickstart.md", "torchrun ")
+        exact, local = (
+            numbers(forked_job.run(int(processes[-1]), *script, "--steps=32", *flags))[-2:]
+            for flags in ([], ["--group=process"])
         )
-        self.assertLess(max(allreduce[0], auto[0]), 5)
-        self.assertLess(auto[1], allreduce[1] / 16)
+        self.assertLess(max(exact[0], local[0]), 5)
+        self.assertLess(local[1], exact[1] / 16)
+
+    def test_the_slow_link_of_the_quickstart(self):
+        starling("examples", ".")
+        # This environment has torch, but not its commands.
+        torchrun = pathlib.Path("torchrun")
+        torchrun.write_text(f'#!/bin/sh\nexec "{sys.executable}" -m torch.distributed.run "$@"\n')
+        torchrun.chmod(0o755)
+        variables = {**os.environ, "PATH": f"{os.getcwd()}:{os.environ['PATH']}"}
+
+        def run(*words):
+            return subprocess.run(words, env=variables, text=True, capture_output=True, check=False)
+
+        _, (shell, runner, rate, *script) = commands("quickstart.md", "bash ")
+        self.assertIn("must be like 100mbit", run(shell, runner, "100", *script).stderr)
+        # On a tenth of the rate, a busy machine does not change the choice.
+        job = run(shell, runner, rate.replace("100", "10"), *script, "--steps=32")
+        if "network namespace" in job.stderr or "no program" in job.stderr:
+            self.skipTest(job.stderr)
+        self.assertEqual(job.returncode, 0, job.stderr)
+        self.assertIn("auto leaves all-reduce", job.stderr)
+        loss, megabytes, _ = numbers(job.stdout)[-3:]
+        self.assertLess(loss, 5)
+        self.assertLess(megabytes, 8)  # All-reduce sends 17.6.
+        self.assertNotEqual(run(shell, runner, rate, "missing.py").returncode, 0)
 
     def test_the_speedup_of_the_quickstart(self):
         starling("examples", ".")

@@ -9,6 +9,7 @@ from pathlib import Path
 _FILES = [
     "methods/*.py",
     "own_loop/*.py",
+    "own_loop/*.sh",
     "paper/*.py",
     "python_runs/*.ipynb",
     "pytorch/bars.*",
