@@ -156,6 +156,7 @@ Pace PaceOf(const IntervalProblem& problem, const std::vector<int>& trained_step
     if (trained < kIdlePeriod) lag_ms = std::max(lag_ms, step_ms / 2);
     pace.workers += static_cast<double>(trained) / kIdlePeriod;
   }
+  pace.step_ms += problem.job.overhead_ms;
   pace.link = {problem.job.latency_ms + lag_ms, problem.job.ms_per_mb};
   return pace;
 }

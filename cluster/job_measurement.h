@@ -35,6 +35,11 @@ struct JobMeasurement {
   // How long a step would wait because the workers are late by turns, if none could ever lead.
   double jitter_ms = 0;
 
+  // What a step takes beyond `step_ms` without waiting: under any method, and further under
+  // all-reduce, whose traffic needs processor time. Both matter where a CPU trains.
+  double overhead_ms = 0;
+  double all_reduce_work_ms = 0;
+
   double FastestStepMs() const;
   double SlowestStepMs() const;
 

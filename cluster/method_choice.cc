@@ -54,12 +54,13 @@ JobMeasurement ByNode(const JobMeasurement& job) {
     if (job.step_ms[process] > job.step_ms[of_node]) of_node = process;
   }
   const double wait_ms = job.node_time_share > 0 ? job.AllReduceWaitMs(job.node_time_share) : 0;
+  const double work_ms = ProcessesPerNode(job) > 1 ? job.all_reduce_work_ms : 0;
   JobMeasurement grouped = job;
   grouped.step_ms.clear();
   grouped.may_idle.clear();
   grouped.node.clear();
   for (const auto& [node, process] : slowest) {
-    grouped.step_ms.push_back(job.step_ms[process] + wait_ms);
+    grouped.step_ms.push_back(job.step_ms[process] + work_ms + wait_ms);
     grouped.may_idle.push_back(job.may_idle[process]);
     grouped.node.push_back(node);
   }
@@ -71,9 +72,10 @@ JobMeasurement ByNode(const JobMeasurement& job) {
 MethodCandidate AllReduceCandidate(std::string method, double time_share, double conversion_ms) {
   return [method = std::move(method), time_share, conversion_ms](const JobMeasurement& job) {
     const auto processes = static_cast<double>(job.step_ms.size());
+    const double work_ms = job.overhead_ms + job.all_reduce_work_ms + conversion_ms;
     MethodPrediction prediction;
     prediction.method = method;
-    prediction.step_ms = job.SlowestStepMs() + job.AllReduceWaitMs(time_share) + conversion_ms;
+    prediction.step_ms = job.SlowestStepMs() + job.AllReduceWaitMs(time_share) + work_ms;
     prediction.goodput = processes / prediction.step_ms / job.StepsApartPerMs();
     prediction.speedup =
         StepSpeedupOfAllReduce(processes) * job.FastestStepMs() / prediction.step_ms;

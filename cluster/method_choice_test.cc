@@ -84,6 +84,33 @@ TEST(MethodChoice, AWaitInsideTheNodesCountsAgainstLocalSteps) {
   EXPECT_EQ(Winner(job, CandidatesFor(job)).method, kExactMethod);
 }
 
+TEST(MethodChoice, OverheadSlowsEveryMethodButNotOneProcessAlone) {
+  JobMeasurement job = NodesAt(2, 1, 1000);
+  const std::vector<MethodCandidate> candidates = CandidatesFor(job);
+  const MethodChoice without = ChooseMethod(job, candidates);
+  job.overhead_ms = 178;
+  const MethodChoice with = ChooseMethod(job, candidates);
+  for (size_t method = 0; method < candidates.size(); ++method) {
+    const MethodPrediction& slowed = with.predictions[method];
+    EXPECT_NEAR(slowed.goodput, 178 / slowed.step_ms, 1e-12) << slowed.method;
+    EXPECT_NEAR(slowed.speedup / without.predictions[method].speedup, 0.5, 0.05) << slowed.method;
+  }
+}
+
+TEST(MethodChoice, LocalStepsSaveTheWorkOfAllReduceUnlessTheNodesNeedIt) {
+  const auto added_ms = [](int processes_per_node) {
+    JobMeasurement job = NodesAt(2, processes_per_node, 1000);
+    const std::vector<MethodCandidate> candidates = CandidatesFor(job);
+    const double exact_ms = candidates.front()(job).step_ms;
+    const double local_ms = candidates.back()(job).step_ms;
+    job.all_reduce_work_ms = 50;
+    EXPECT_NEAR(candidates.front()(job).step_ms - exact_ms, 50, 1e-9);
+    return candidates.back()(job).step_ms - local_ms;
+  };
+  EXPECT_EQ(added_ms(1), 0);
+  EXPECT_NEAR(added_ms(2), 50, 5);
+}
+
 TEST(MethodChoice, ANodeHasThePaceOfItsSlowestProcess) {
   JobMeasurement job = NodesAt(2, 4, 1);
   const MethodPrediction equal = Winner(job, CandidatesFor(job));

@@ -33,6 +33,8 @@ JobMeasurement MeasurementOf(py::handle given) {
   Read(given, "run_steps", &job.run_steps);
   Read(given, "most_overlap_ms", &job.most_overlap_ms);
   Read(given, "jitter_ms", &job.jitter_ms);
+  Read(given, "overhead_ms", &job.overhead_ms);
+  Read(given, "all_reduce_work_ms", &job.all_reduce_work_ms);
   if (!given.attr("buckets").is_none()) {
     Read(given.attr("buckets"), "overlap_share", &job.overlap_share);
     Read(given.attr("buckets"), "last_bucket_share", &job.last_bucket_share);
@@ -91,6 +93,7 @@ void BindIntervals(py::module_& module) {
 
 void BindMethods(py::module_& module) {
   module.attr("MOST_MEASURED_WORKERS") = kMostMeasuredWorkers;
+  module.attr("MOST_TIME_OF_SUCCESSOR") = kMostTimeOfSuccessor;
   module.attr("EXACT_METHOD") = kExactMethod;
   module.attr("BFLOAT16_METHOD") = kBfloat16Method;
   module.attr("RECIPE_METHOD") = kRecipeMethod;

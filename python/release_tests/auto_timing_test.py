@@ -37,6 +37,7 @@ class FakeMachine:
         clock = types.SimpleNamespace(perf_counter=lambda: self.wall_ms / 1e3)
         for module in _instants, _spans, _timing, _window:
             mock.patch.object(module, "time", clock).start()
+        mock.patch.object(_window.TimingWindow, "_contention_seconds", return_value=0).start()
         self._wrap(Stepper, "mark_bucket_ready", self._update)
         self._wrap(Session, "measure_rows", self._encode)
         self._wrap(Stepper, "_end_in_engine", self._end_step)

@@ -24,6 +24,7 @@ def pretend(exchange_steps: float, slowness: float = 1, compression_steps: float
 
     _window.TimingWindow.lead_ms = lambda *_: 0  # type: ignore[method-assign]
     _window.TimingWindow.waiting_ms = lambda _: 0  # type: ignore[method-assign, assignment]
+    _window.TimingWindow.overhead_share = lambda _: 0  # type: ignore[method-assign, assignment]
     StepTimer._of_process = times  # type: ignore[method-assign, assignment]
 
 
@@ -33,7 +34,7 @@ def pretend_waits(waiting_steps: float, bfloat16_share: float = 0.5) -> None:
     def times(meter: WaitMeter) -> StepTimes:
         wait_ms = waiting_steps * STEP_MS
         made_up = {"period_ms": STEP_MS + wait_ms, "wait_ms": wait_ms, "overlap_ms": STEP_MS / 2}
-        return _take_oldest(meter)._replace(**made_up)
+        return _take_oldest(meter)._replace(**made_up, work_ms=0, overhead_ms=0)
 
     WaitMeter.take_oldest = times  # type: ignore[method-assign, assignment]
     _probe.time_shares = lambda *_: TimeShares(bfloat16_share, in_node=0)

@@ -14,7 +14,7 @@ import starling
 import torch
 import torch.distributed as dist
 from apis import told
-from starling._loop.auto._spans import Mark, Span
+from starling._loop.auto._spans import Timestamp, Span
 from torch import nn
 from workers import on, run
 
@@ -171,7 +171,7 @@ class SiteTest(unittest.TestCase):
         def mark(waited):
             event = torch.cuda.Event(enable_timing=True)
             event.record()
-            return Mark(event, time.perf_counter(), waited)
+            return Timestamp(event, time.perf_counter(), waited)
 
         gpus.simulate_time()
         for backlog, expected in (0, (1, 3, 0)), (2, (1, 1, 2)), (5, (1, 0, 3)):

@@ -34,7 +34,8 @@ def steps_of_slow_site(framework, run, reading_ms, passes_ms):
         clock = FakeClock()
         fake_times.shorten_windows()
         # The real waits and exchanges take no time on that clock.
-        _spans.Mark.now = lambda _: _spans.Mark(clock.ms / 1e3, clock.ms / 1e3, 0)
+        _spans.Timestamp.now = lambda _: _spans.Timestamp(clock.ms / 1e3, clock.ms / 1e3, 0)
+        _window.TimingWindow._contention_seconds = lambda _: 0
         _window.TimingWindow._mean_turn_ms = lambda _: (0, 0)
         options |= {"method": "auto", "steps_per_epoch": STEPS}
         options["set"] |= {"mixing.every_steps": 2}

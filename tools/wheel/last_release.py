@@ -74,7 +74,8 @@ EDITS: dict[str, dict[str, dict[str, str]]] = {
             # Its fake link must mark its wait, which processor time no longer tells from work.
             'mock.patch.object(_auto_window, "time", clock).start()': (
                 'for name in "_gpu._instants", "_loop.auto._spans", "_loop.auto._window":\n'
-                '            mock.patch(f"starling.{name}.time", clock).start()'
+                '            mock.patch(f"starling.{name}.time", clock).start()\n'
+                "        _auto_window.TimingWindow._contention_seconds = lambda _: 0"
             ),
             "self.wall_ms += ROUND_TRIP_MS + mb": (
                 "with starling._comm._waits.waiting(): self.wall_ms += ROUND_TRIP_MS + mb"
@@ -86,7 +87,10 @@ EDITS: dict[str, dict[str, dict[str, str]]] = {
         "python/release_tests/fake_times.py": {
             **_WINDOW,
             **_TIMING,
-            "Window.lead_ms =": "Window.lead_ms = _auto_window.TimingWindow.waiting_ms =",
+            "Window.lead_ms =": (
+                "Window.lead_ms = _auto_window.TimingWindow.waiting_ms = "
+                "_auto_window.TimingWindow.overhead_share ="
+            ),
         },
         "python/release_tests/gpu_sites_test.py": _TIMING,
         "python/release_tests/three_weeks.py": _WINDOW,

@@ -32,6 +32,7 @@ from starling._loop.model._optimizer_kinds import stands_in_for
 from starling._loop.model._optimizer_patch import OptimizerPatch, StateDictMethods
 from starling._loop.model._optimizer_set import optimizers_in
 from starling._loop.model._parameters import checksum, ignored, local
+from starling._loop.model._script_time import script_clock
 from starling._loop.stepping import _overlap, _steps
 from starling._loop.stepping._guards import StepGuards
 from starling._loop.stepping._replica_drift import EndReport, ReplicaDriftCheck
@@ -322,7 +323,8 @@ class Training:
         if closure is not None:
             with torch.enable_grad():
                 loss = closure()
-        self._make_step(scale, found_inf)
+        with script_clock.stopped():
+            self._make_step(scale, found_inf)
         return loss
 
     def _check_captured_step(self) -> None:

@@ -49,6 +49,8 @@ class Measurement:
     shares: TimeShares | None = None
     most_overlap_ms: float = math.inf
     jitter_ms: float = 0
+    overhead_ms: float = 0
+    all_reduce_work_ms: float = 0
 
 
 @dataclasses.dataclass(frozen=True)
@@ -107,6 +109,12 @@ class Job(NamedTuple):
         for_link_ms = step_ms(steady) - step_ms(steady.with_times(latency_ms=0, ms_per_mb=0))
         share_left = step_ms(self.with_times(jitter_ms=1)) - step_ms(steady)
         return self.with_times(jitter_ms=max(0, waiting_ms - for_link_ms) / share_left)
+
+    def with_overhead_share(self, share: float) -> "Job":
+        """Takes so much of the measured steps for time that a lone worker would not need."""
+        overhead_ms = share * min(self.times.step_ms)
+        alone_ms = [ms - overhead_ms for ms in self.times.step_ms]
+        return self.with_times(step_ms=alone_ms, overhead_ms=overhead_ms)
 
     def all_reduce_if_as_good(self) -> _engine.MethodPrediction | None:
         """Returns the prediction for all-reduce, if method="auto" would not leave it."""

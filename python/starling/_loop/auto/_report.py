@@ -88,6 +88,32 @@ def describe(
     return sentences
 
 
+class PrintedGoodput:
+    """Compares the goodput of the last message with those of the reviews since then."""
+
+    def __init__(self) -> None:
+        self._printed = 0.0
+        self._latest: list[float] = []
+        self._reviews_to_correct = _FEWEST_REVIEWS_TO_CORRECT
+
+    def set(self, goodput: float) -> None:
+        self._printed = goodput
+        self._latest.clear()
+
+    def should_become(self, goodput: float) -> bool:
+        """Counts a review, and says whether the message is to be repeated with its goodput."""
+        self._latest.append(goodput)
+        del self._latest[: -self._reviews_to_correct]
+        if len(self._latest) < self._reviews_to_correct:
+            return False
+        usual = statistics.median(self._latest)
+        is_off = abs(usual - self._printed) > _MOST_ERROR * usual
+        is_usual = abs(usual - goodput) < _MOST_ERROR / 2 * usual
+        if is_off and is_usual:
+            self._reviews_to_correct = min(2 * self._reviews_to_correct, _MOST_REVIEWS_TO_CORRECT)
+        return is_off and is_usual
+
+
 class ChoicePrinter:
     """Prints each new choice of one optimizer, unless an earlier one of its model does that."""
 
@@ -95,9 +121,8 @@ class ChoicePrinter:
         self._session = session
         self._steps = 0
         self._printed: object = None
-        self._printed_goodput = 0.0
-        self._latest_goodputs: list[float] = []  # of the reviews since then
-        self._reviews_to_correct = _FEWEST_REVIEWS_TO_CORRECT
+        self._goodput = PrintedGoodput()
+        self._overhead_share = 0.0
         # The model's earlier printers, with the steps that each has counted by now.
         self._earlier = weakref.WeakKeyDictionary(
             {other: other._steps for other in _printers if other._session.model is session.model}
@@ -113,28 +138,29 @@ class ChoicePrinter:
             for other, steps in self._earlier.items()
         )
 
+    def set_overhead_share(self, share: float) -> None:
+        """Only this process knows it, so it enters the message but not the members' choice."""
+        self._overhead_share = share
+
+    def _with_overhead(
+        self, job: Job, choice: _engine.IntervalChoice
+    ) -> tuple[Job, _engine.IntervalChoice]:
+        job = job.with_overhead_share(self._overhead_share)
+        return job, job.predict(choice.interval, choice.delay, choice.trained_steps)
+
     def tell(self, job: Job, result: _engine.IntervalChoice, members: list[int]) -> None:
         choice = result.interval, result.delay, result.trained_steps
         if choice != self._printed:
             self._printed = choice
-            self._print(job, result, members)
+            self._print(*self._with_overhead(job, result), members)
 
     def correct(self, job: Job, running: _engine.IntervalChoice, members: list[int]) -> None:
         """Repeats the message once the reviews show that its goodput does not hold."""
-        if self._printed is None:
-            return
-        self._latest_goodputs.append(running.goodput)
-        del self._latest_goodputs[: -self._reviews_to_correct]
-        if len(self._latest_goodputs) < self._reviews_to_correct:
-            return
-        usual = statistics.median(self._latest_goodputs)
-        is_off = abs(usual - self._printed_goodput) > _MOST_ERROR * usual
-        if is_off and abs(usual - running.goodput) < _MOST_ERROR / 2 * usual:
-            self._reviews_to_correct = min(2 * self._reviews_to_correct, _MOST_REVIEWS_TO_CORRECT)
+        job, running = self._with_overhead(job, running)
+        if self._printed is not None and self._goodput.should_become(running.goodput):
             self._print(job, running, members)
 
     def _print(self, job: Job, result: _engine.IntervalChoice, members: list[int]) -> None:
-        self._printed_goodput = result.goodput
-        self._latest_goodputs.clear()
+        self._goodput.set(result.goodput)
         if self._session.mesh.is_first and not self._follows_another():
             print_message(describe(job, result, members, self._session))

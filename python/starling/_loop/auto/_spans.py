@@ -13,7 +13,7 @@ from starling._gpu import _instants
 from starling._loop.engine._session import Session
 
 
-class Mark(NamedTuple):
+class Timestamp(NamedTuple):
     """A point in a process's script."""
 
     instant: _instants.Instant
@@ -21,7 +21,7 @@ class Mark(NamedTuple):
     site_waited_seconds: float  # the total of a live site's waits on the host
 
     @classmethod
-    def now(cls, session: Session) -> "Mark":
+    def now(cls, session: Session) -> "Timestamp":
         agent = session.membership.agent
         waited = agent.waited() if agent else 0
         return cls(_instants.now(session.parameters.device), time.perf_counter(), waited)
@@ -36,10 +36,10 @@ class SpanTimes(NamedTuple):
 
 
 class Span(NamedTuple):
-    """The time between two marks."""
+    """The time between two timestamps."""
 
-    begin: Mark
-    end: Mark
+    begin: Timestamp
+    end: Timestamp
     waits: _waits.Waits  # for the other processes of one job
 
     def has_passed(self) -> bool:
@@ -65,11 +65,11 @@ class SpanTimer:
 
     @contextlib.contextmanager
     def timing(self, session: Session) -> Iterator[None]:
-        begin = Mark.now(session)
+        begin = Timestamp.now(session)
         if session.membership.agent:  # It has counted the waits that matter.
             yield
             waits: _waits.Waits = []
         else:
             with _waits.recorded(session.parameters.device) as waits:
                 yield
-        self.span = Span(begin, Mark.now(session), waits)
+        self.span = Span(begin, Timestamp.now(session), waits)

@@ -16,6 +16,8 @@ _METHODS = {
     _engine.BFLOAT16_METHOD: Method.BFLOAT16,
     _engine.RECIPE_METHOD: Method.NODES,
 }
+# Processor time alone is no reason to give up DDP's result: the wait must allow for the gain.
+_LEAST_WAIT = 1 - _engine.MOST_TIME_OF_SUCCESSOR  # as a share of the step
 _CLEAR_GAIN = 1.5  # as a factor on the speed-up
 _WAIT_GROWTH = 2  # The probes are repeated once the wait has grown by this factor.
 
@@ -74,32 +76,40 @@ class StageChooser:
         if waits.kind is WindowKind.LATER:
             if not leaves:
                 self._review.forget_slow_windows()
+                self._report.correct(verdict.running, waits)
             leaves = leaves and self._review.has_lasted(waits)
         if leaves:
             self._review.restart()
             self._report.tell_change(verdict.chosen, verdict.gain, waits, step)
         elif waits.kind is WindowKind.FIRST:
-            self._report.tell_stay(verdict.running, waits, job.is_on_one_machine)
+            self._report.tell_stay(verdict.running, verdict.gain, waits, job.is_on_one_machine)
         self.has_chosen |= leaves or waits.kind is WindowKind.FIRST
         return _METHODS[verdict.chosen.method] if leaves else running
 
     @staticmethod
     def _is_due(verdict: _Verdict, waits: Waits) -> bool:
+        if waits.share < _LEAST_WAIT:
+            return False
         if waits.kind is WindowKind.EARLY:
             return verdict.chosen.speedup >= _CLEAR_GAIN * verdict.best_of_all_reduce
         return verdict.chosen.method != verdict.running.method
 
     def _measurement(self, waits: Waits, job: StageJob, running: Method) -> Measurement:
         processes = len(job.node)
+        slowest_ms = max(waits.alone_ms)
+        lost_ms = max(0, waits.compute_ms - slowest_ms)
+        work_ms = min(waits.work_ms, lost_ms)
         times = Measurement(
-            step_ms=processes * [waits.compute_ms],
+            step_ms=waits.alone_ms,
+            overhead_ms=lost_ms - work_ms,
+            all_reduce_work_ms=work_ms,
             may_idle=processes * [False],
             node=job.node,
             latency_ms=0,  # The waits include it, and so do the probes' shares.
             ms_per_mb=0,
             model_mb=waits.reductions * job.model.parameters * job.model.item_bytes / 1e6,
             run_steps=job.run_steps,
-            buckets=BucketShares(waits.overlap_ms / waits.compute_ms, job.last_bucket_share),
+            buckets=BucketShares(waits.overlap_ms / slowest_ms, job.last_bucket_share),
             shares=self._shares,
         )
         share = 1.0

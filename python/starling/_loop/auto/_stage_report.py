@@ -1,7 +1,7 @@
 """The messages in which method="auto" tells why it stays with all-reduce, or leaves it."""
 
 from starling import _engine
-from starling._loop.auto._report import EXTRAPOLATION, describe_range, print_message
+from starling._loop.auto._report import EXTRAPOLATION, PrintedGoodput, describe_range, print_message
 from starling._loop.auto._wait_review import Waits
 from starling._loop.plan._stages import ALL_REDUCE
 
@@ -21,12 +21,13 @@ class StageReport:
         self._processes = processes
         self._to_fix_recipe = f'To fix the choice, pass method="{recipe}", group="node"'
         self._prints = prints
+        self._goodput = PrintedGoodput()
 
     def _tell(self, sentences: list[str]) -> None:
         if self._prints:
             print_message(sentences)
 
-    def _describe_all_reduce(self, chosen: _engine.MethodPrediction, waits: Waits) -> list[str]:
+    def _describe_all_reduce(self, chosen: _engine.MethodPrediction) -> list[str]:
         is_exact = chosen.method == _engine.EXACT_METHOD
         settings = "{}" if is_exact else '{"mixing.precision": "BF16"}'
         return [
@@ -35,29 +36,42 @@ class StageReport:
             f"The expected speed-up over the fastest worker alone is {chosen.speedup:.2f}.",
             describe_range(chosen.speedup, self._processes, chosen.goodput),
             *([EXTRAPOLATION] if chosen.is_extrapolated else []),
-            f"Exact all-reduce {_describe_wait(waits)}.",
         ]
 
+    def _tell_choice(self, chosen: _engine.MethodPrediction, reasons: list[str]) -> None:
+        self._goodput.set(chosen.goodput)
+        self._tell(self._describe_all_reduce(chosen) + reasons)
+
+    def correct(self, running: _engine.MethodPrediction, waits: Waits) -> None:
+        """Repeats the message once later windows show that its goodput does not hold."""
+        if self._goodput.should_become(running.goodput):
+            self._tell_choice(running, [f"All-reduce {_describe_wait(waits)}."])
+
     def tell_stay(
-        self, exact: _engine.MethodPrediction, waits: Waits, is_on_one_machine: bool
+        self, exact: _engine.MethodPrediction, gain: float, waits: Waits, is_on_one_machine: bool
     ) -> None:
-        sentences = self._describe_all_reduce(exact, waits)
-        if not is_on_one_machine:
-            sentences.append("No other method should reach a loss 10% sooner, so auto stays exact.")
-        else:
+        sentences = [f"Exact all-reduce {_describe_wait(waits)}."]
+        if is_on_one_machine:
             sentences.append("On one machine auto stays exact.")
             if waits.share >= _LONG_WAIT:
                 sentences.append('With group="process" it makes local steps, which wait less.')
-        self._tell(sentences)
+        elif gain > 1:
+            sentences.append("That is too little to give up DDP's result, so auto stays exact.")
+        else:
+            sentences.append("No other method should reach a loss 10% sooner, so auto stays exact.")
+        self._tell_choice(exact, sentences)
 
     def tell_change(
         self, chosen: _engine.MethodPrediction, gain: float, waits: Waits, step: int
     ) -> None:
         sooner = f"should reach a loss {1 - 1 / gain:.0%} sooner"
         if chosen.timetable is None:
-            sentences = self._describe_all_reduce(chosen, waits)
-            sentences.append(f"From step {step} on, gradients travel in bfloat16, which {sooner}.")
-            sentences.append(f"To fix the choice, pass those arguments, or {_TO_STAY_EXACT}.")
+            sentences = [
+                f"Exact all-reduce {_describe_wait(waits)}.",
+                f"From step {step} on, gradients travel in bfloat16, which {sooner}.",
+                f"To fix the choice, pass those arguments, or {_TO_STAY_EXACT}.",
+            ]
+            self._tell_choice(chosen, sentences)
         else:  # The recipe's own measurement will give the interval, in a further message.
             sentences = [
                 f"auto leaves all-reduce, which {_describe_wait(waits)}.",
@@ -65,7 +79,7 @@ class StageReport:
                 *([EXTRAPOLATION] if chosen.is_extrapolated else []),
                 f"{self._to_fix_recipe}, or {_TO_STAY_EXACT}.",
             ]
-        self._tell(sentences)
+            self._tell(sentences)
 
     def tell_slow_link(self, seconds: float) -> None:
         cause = f"one all-reduce would take over {seconds:g} s"

@@ -139,6 +139,7 @@ class AutoTuner:
         self._has_just_reviewed = is_due
         if not is_due:
             return
+        self._printer.set_overhead_share(self._window.overhead_share())
         self._restart_window()
         if not self._session.plan.asked.sets_interval:
             schedule.set_catch_up_steps(_review.catch_up_steps(reports, schedule))

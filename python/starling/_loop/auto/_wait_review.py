@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from starling._loop.replicas._wait_meter import StepTimes
 
+_SHORTEST_STEP_MS = 1e-3  # The chooser divides by it.
 _FEWEST_FIRST_STEPS = 2
 _FIRST_STEPS = 7  # The very first one has no period.
 
@@ -35,7 +36,9 @@ class Waits(NamedTuple):
     """The typical step of a window."""
 
     kind: WindowKind
-    compute_ms: float
+    compute_ms: float  # of the slowest process, with its `work_ms`
+    work_ms: float
+    alone_ms: list[float]  # by process
     wait_ms: float
     overlap_ms: float
     reductions: float
@@ -51,7 +54,7 @@ class WaitReview:
 
     def __init__(self, processes: int) -> None:
         self._processes = processes
-        self._incomplete: dict[float, list[StepTimes]] = {}  # by the step's number
+        self._incomplete: dict[float, dict[int, StepTimes]] = {}  # by step and process
         self._begin_window()
         self._is_first = True
         self._run_ms = 0.0
@@ -67,6 +70,7 @@ class WaitReview:
     def _begin_window(self) -> None:
         self._window: list[StepTimes] = []
         self._window_ms = 0.0
+        self._alone_ms: list[list[float]] = [[] for _ in range(self._processes)]
 
     def forget_slow_windows(self) -> None:
         self._slow_windows = 0
@@ -74,14 +78,17 @@ class WaitReview:
 
     def add(self, by_process: list[StepTimes]) -> Waits | None:
         """Takes the times that the processes have reported in a step, which a GPU's do late."""
-        for times in by_process:
+        for process, times in enumerate(by_process):
             if times.number:
-                self._incomplete.setdefault(times.number, []).append(times)
+                self._incomplete.setdefault(times.number, {})[process] = times
         complete = [n for n, found in self._incomplete.items() if len(found) == self._processes]
         if not complete:
             return None
         for number in complete:
-            step = min(self._incomplete[number], key=lambda times: times.wait_ms)
+            of_step = self._incomplete[number]
+            for process, times in of_step.items():
+                self._alone_ms[process].append(max(times.alone_ms, _SHORTEST_STEP_MS))
+            step = min(of_step.values(), key=lambda times: times.wait_ms)
             self._window.append(step)
             self._window_ms += step.period_ms
             self._run_ms += step.period_ms
@@ -93,7 +100,9 @@ class WaitReview:
         compute_ms = statistics.median_low(step.period_ms - step.wait_ms for step in window)
         return Waits(
             kind=kind,
-            compute_ms=max(compute_ms, 1e-3),
+            compute_ms=max(compute_ms, _SHORTEST_STEP_MS),
+            work_ms=statistics.median_low(step.work_ms for step in window),
+            alone_ms=[*map(statistics.median_low, self._alone_ms)],
             wait_ms=wait_ms,
             overlap_ms=statistics.median_low(step.overlap_ms for step in window),
             reductions=statistics.median_low(step.reductions for step in window),

@@ -12,10 +12,11 @@ from typing import NamedTuple
 
 from starling._loop.auto._choice import compression_ms_of
 from starling._loop.auto._reading import ReadingClock, ReadingTime, StepTimeSum
-from starling._loop.auto._spans import Mark, Span, SpanTimer, SpanTimes
-from starling._loop.auto._worker_times import Booking, LinkTotals, WorkerTimes, link_use
+from starling._loop.auto._spans import Timestamp, Span, SpanTimer, SpanTimes
+from starling._loop.auto._worker_times import PendingTimes, LinkTotals, WorkerTimes, link_use
 from starling._loop.engine._schedule import AutoSchedule
 from starling._loop.engine._session import Session
+from starling._loop.model._script_time import ScriptTime, script_clock
 
 # A window ends once it has all of these, and a whole interval.
 _SHORTEST_SECONDS = 2.0
@@ -41,6 +42,7 @@ class _Step(NamedTuple):
     mixing: Span
     bytes_sent: int
     reads: ReadingTime
+    script: ScriptTime
     has_trained: bool
     mixes: bool
     pause: _Pause
@@ -55,6 +57,8 @@ class _Sums:
         self.link = LinkTotals()
         self.work_at_turns = collections.deque([0.0], maxlen=_MOST_KEPT_TURNS)
         self.step_times = StepTimeSum()
+        self.training_seconds = 0.0
+        self.script = ScriptTime()  # within those
 
 
 class TimingWindow:
@@ -66,9 +70,11 @@ class TimingWindow:
 
     def __init__(self, session: Session) -> None:
         self._session = session
-        self._last_end: Mark | None = None
+        self._last_end: Timestamp | None = None
         self._totals_at_last_end = link_use.totals
         self._reading = ReadingClock()
+        self._script_at_last_end = ScriptTime()
+        self._is_on_cpu = session.parameters.device.type == "cpu"
         self._step_seconds = 0.0  # the mean of the latest window that has a step
         self._pause = _Pause()
         self._had_paused = False  # in the step before
@@ -95,13 +101,14 @@ class TimingWindow:
             self.restart()
         earlier_bytes = session.bytes_sent
         timer = SpanTimer()
-        with timer.timing(session):
+        with timer.timing(session), script_clock.stopped():
             yield
         step = _Step(
             training=self._last_end and Span(self._last_end, timer.span.begin, []),
             mixing=timer.span,
             bytes_sent=session.bytes_sent - earlier_bytes,
             reads=self._reading.take(),
+            script=self._take_script_time(),
             has_trained=has_trained,
             mixes=session.engine.mixes(),
             pause=self._pause,
@@ -109,10 +116,16 @@ class TimingWindow:
         self._last_end = timer.span.end
         self._pause = _Pause()
         # The queue is global, and must not keep the session alive.
-        book = functools.partial(_book_if_alive, weakref.ref(self), step, self._sums)
-        link_use.book_in_order(Booking(timer.span.has_passed, book))
+        record = functools.partial(_record_if_alive, weakref.ref(self), step, self._sums)
+        link_use.record_in_order(PendingTimes(timer.span.has_passed, record))
 
-    def book(self, step: _Step, sums: _Sums) -> None:
+    def _take_script_time(self) -> ScriptTime:
+        earlier = self._script_at_last_end
+        if self._is_on_cpu:
+            self._script_at_last_end = script_clock.read()
+        return self._script_at_last_end.minus(earlier)
+
+    def record(self, step: _Step, sums: _Sums) -> None:
         membership = self._session.membership
         if step.training is None:
             self._totals_at_last_end = link_use.totals
@@ -138,6 +151,8 @@ class TimingWindow:
         sums.steps += 1
         if self._had_paused or not step.pause.is_there:  # What happens in every step belongs to it.
             sums.step_times.add(seconds, step.has_trained, step.reads)
+            sums.training_seconds += seconds
+            sums.script = sums.script.plus(step.script)
             if sums.step_times.trained_steps:
                 self._step_seconds = sums.step_times.seconds_per_trained_step()
         elif step.pause.evaluates:
@@ -150,6 +165,20 @@ class TimingWindow:
     def waiting_ms(self) -> float:
         """Returns the mean wait of a step in its mixings."""
         return 1e3 * self._sums.link.waiting_seconds / self._sums.steps
+
+    def overhead_share(self) -> float:
+        """Returns the share of the steps' time that the script would not need without Starling."""
+        script = self._sums.script
+        steps_seconds = self._sums.training_seconds - self._contention_seconds()
+        return 1 - script.alone / steps_seconds if 0 < script.alone < steps_seconds else 0
+
+    def _contention_seconds(self) -> float:
+        """Returns what the transport's threads have taken from the steps, which turns have caused.
+
+        Revision 1 counts it as a part of the steps, because it chooses as version 0.6.0 does.
+        """
+        contention = self._sums.script.contention if self._session.facts.is_revised else 0
+        return contention if contention < self._sums.training_seconds else 0
 
     def is_complete(self, interval: int) -> bool:
         return (
@@ -166,10 +195,12 @@ class TimingWindow:
         choice = schedule.regular
         turns = choice.turns(self._session.facts.fragments)
         intervals = self._sums.turns / turns
-        step_ms = 1e3 * self._step_seconds
+        contention_ms = 1e3 * self._contention_seconds()
+        step_ms = 1e3 * self._step_seconds - contention_ms / self._sums.step_times.trained_steps
         # A busy machine stretches some turns, which a longer interval would not cure.
         turn_ends = itertools.pairwise(self._sums.work_at_turns)
         work_ms = 1e3 * statistics.median(later - earlier for earlier, later in turn_ends)
+        work_ms += contention_ms / self._sums.turns
         if self._session.membership.agent:
             turn_ms = self._measured_turn_ms(schedule.latency_ms)
         else:
@@ -216,6 +247,6 @@ class TimingWindow:
         return min(hiding_ms, guess_ms)
 
 
-def _book_if_alive(reference: "weakref.ref[TimingWindow]", step: _Step, sums: _Sums) -> None:
+def _record_if_alive(reference: "weakref.ref[TimingWindow]", step: _Step, sums: _Sums) -> None:
     if (window := reference()) is not None:
-        window.book(step, sums)
+        window.record(step, sums)

@@ -39,20 +39,20 @@ class LinkTotals(NamedTuple):
         return LinkTotals(*map(operator.sub, self, other))
 
 
-class Booking(NamedTuple):
-    """What is to be done with a mixing's times, once the GPU has made it."""
+class PendingTimes(NamedTuple):
+    """The times of a mixing, which can be recorded once the GPU has made it."""
 
     is_due: Callable[[], bool]
-    book: Callable[[], None]
+    record: Callable[[], None]
 
 
 class LinkUse:
-    """The accounts that the optimizers of this process share, as they share its link."""
+    """The totals that the optimizers of this process share, as they share its link."""
 
     def __init__(self) -> None:
         self.probing_ms = 0.0  # It is no part of anybody's steps.
         self.totals = LinkTotals()
-        self._bookings: collections.deque[Booking] = collections.deque()
+        self._pending: collections.deque[PendingTimes] = collections.deque()
 
     def add_probe(self, ms: float) -> None:
         self.probing_ms += ms
@@ -62,16 +62,16 @@ class LinkUse:
 
     def add_synchronization(self, waiting_seconds: float) -> None:
         """Counts a wait of the script for the whole GPU, which has then made all mixings."""
-        self._book_those_due()
+        self._record_those_due()
         self.add(LinkTotals(waiting_seconds=waiting_seconds))
 
-    def book_in_order(self, booking: Booking) -> None:
-        self._bookings.append(booking)
-        self._book_those_due()
+    def record_in_order(self, times: PendingTimes) -> None:
+        self._pending.append(times)
+        self._record_those_due()
 
-    def _book_those_due(self) -> None:
-        while self._bookings and self._bookings[0].is_due():
-            self._bookings.popleft().book()
+    def _record_those_due(self) -> None:
+        while self._pending and self._pending[0].is_due():
+            self._pending.popleft().record()
 
 
 link_use = LinkUse()

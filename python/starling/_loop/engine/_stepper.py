@@ -20,6 +20,7 @@ from starling._loop.engine._timetable import Timetable
 from starling._loop.engine._tokens import TokenCounter
 from starling._loop.model._checks import DivergenceCheck, SameDataCheck
 from starling._loop.model._edit_watch import EditWatch
+from starling._loop.model._script_time import script_clock
 from starling._loop.plan import _engine_state, _loop_plan
 
 
@@ -211,8 +212,9 @@ class Stepper:
             self._after_outer_step()
 
     def _end_in_engine(self) -> None:
-        while self.next_bucket < len(self.session.facts.bucket_ends):
-            self.mark_bucket_ready()
+        with script_clock.running():  # The engine calls the optimizer.
+            while self.next_bucket < len(self.session.facts.bucket_ends):
+                self.mark_bucket_ready()
         timetable = self.timetable
         timing = timetable.tuner.mixing(not self.is_idle) if timetable else contextlib.nullcontext()
         with _timeline.span("end step"), timing:

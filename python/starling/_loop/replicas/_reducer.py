@@ -12,6 +12,7 @@ from starling import _torch_internals
 from starling._errors import RunError
 from starling._gpu._instants import Instant
 from starling._loop.model import _hooks
+from starling._loop.model._script_time import script_clock
 from starling._loop.replicas._buckets import ONE_BUCKET, Bucket, BucketSizes, assign
 from starling._loop.replicas._group import ReplicaGroup
 from starling._loop.replicas._status import PendingStatus
@@ -158,7 +159,8 @@ class GradientReducer:
         if current.awaited[len(current.in_flight)] or self._has_repeated_gradients:
             return
         if self.latest and self._may_decide(current):
-            self._send_complete_buckets(current)
+            with self._meter.sending():
+                self._send_complete_buckets(current)
 
     def _may_decide(self, current: _Pass) -> bool:
         """The pass goes on until the statuses arrive, unless the link sets the pace."""
@@ -172,7 +174,7 @@ class GradientReducer:
         if self._is_local_until_update or not (self.overlaps and self._settings.may_sync()):
             return None
         assert self._group is not None
-        with self._deferring_failure():
+        with self._deferring_failure(), script_clock.stopped():
             announcement = self._group.status.announce_backward([self._settings.is_training()])
             if announcement is not None:
                 absent = {i for i in self._unused if not _hooks.gets_gradient(self.params[i])}
@@ -235,16 +237,19 @@ class GradientReducer:
         """Also ends a pass that an exception or a step() in a gradient's hook has interrupted."""
         current = self._pass
         self._pass = None
-        if current is None or not self._is_common(current):
-            return
+        with script_clock.stopped():
+            if current is not None and self._is_common(current):
+                self._complete(current)
+
+    def _complete(self, current: _Pass) -> None:
         current.awaited = [set() for _ in self._buckets]
-        last_gradient = self._meter.now()
-        if current.first_bucket is None:
-            current.first_bucket = last_gradient
-        self._send_complete_buckets(current)
+        with self._meter.sending():
+            self._send_complete_buckets(current)
+        last_bucket = self._meter.now()
         self._was_link_behind = not self._have_ended(current.in_flight[:-1])
         self._receive(current.in_flight)
-        self._meter.add_reduction(current.first_bucket, last_gradient)
+        assert current.first_bucket is not None
+        self._meter.add_reduction(current.first_bucket, last_bucket)
         self.has_averaged = True
         self._unused = self._bucket_of.keys() - current.arrivals.keys()
         if self.order is None and not self._settings.keeps_order:
@@ -282,9 +287,11 @@ class GradientReducer:
             key = tuple(indices)
             buckets = self._of_subsets.get(key) or self._make_buckets(key)
             self._of_subsets[key] = buckets
-        begin = self._meter.now()
-        self._receive([self._send(bucket) for bucket in buckets])
-        self._meter.add_reduction(begin, begin)
+        with self._meter.sending():
+            in_flight = [self._send(bucket) for bucket in buckets]
+        last_bucket = self._meter.now()
+        self._receive(in_flight)
+        self._meter.add_reduction(last_bucket, last_bucket)
 
     def close(self) -> None:
         while self._hooks:

@@ -1,13 +1,16 @@
 """Times how long steps wait for their all-reduces, on a GPU with events that block nobody."""
 
 import collections
+import contextlib
 import time
+from collections.abc import Iterator
 from typing import NamedTuple
 
 import torch
 
 from starling._gpu import _instants
 from starling._gpu._instants import Instant, elapsed_ms
+from starling._loop.model._script_time import ScriptTime, script_clock
 
 
 class StepTimes(NamedTuple):
@@ -15,16 +18,23 @@ class StepTimes(NamedTuple):
 
     number: float = 0  # from 1 on, and 0 if there is no step to report
     period_ms: float = 0  # since the step before
-    wait_ms: float = 0  # between the last gradient and the mean
-    overlap_ms: float = 0  # between the first bucket and the last gradient
+    wait_ms: float = 0  # between sending the last bucket and the mean
+    overlap_ms: float = 0  # between the first bucket and the last
     reductions: float = 0
+    # On a CPU, the script would not need these two parts of the period either.
+    work_ms: float = 0  # to fill and send the buckets
+    overhead_ms: float = 0  # the rest of Starling's code
+
+    @property
+    def alone_ms(self) -> float:
+        return self.period_ms - self.wait_ms - self.work_ms - self.overhead_ms
 
 
 class _Reduction(NamedTuple):
     """The instants of one all-reduce of the model."""
 
     first_bucket: Instant
-    last_gradient: Instant
+    last_bucket: Instant
     mean: Instant
 
 
@@ -35,6 +45,8 @@ class _Step(NamedTuple):
     begin: Instant
     end: Instant
     reductions: list[_Reduction]
+    script: ScriptTime
+    sending_seconds: float
 
 
 class WaitMeter:
@@ -47,6 +59,9 @@ class WaitMeter:
         self._last_end: Instant | None = None
         self._reductions: list[_Reduction] = []
         self._steps: collections.deque[_Step] = collections.deque()
+        self._is_on_cpu = device.type == "cpu"
+        self._script_at_last_end = ScriptTime()
+        self._sending_seconds = 0.0
 
     def restart(self, is_on: bool) -> None:
         self.is_on = is_on
@@ -57,29 +72,54 @@ class WaitMeter:
     def now(self) -> Instant:
         return _instants.now(self._device) if self.is_on else time.perf_counter()
 
-    def add_reduction(self, first_bucket: Instant, last_gradient: Instant) -> None:
+    @contextlib.contextmanager
+    def sending(self) -> Iterator[None]:
+        """Encloses the filling and sending of buckets."""
+        begin = time.perf_counter()
+        with script_clock.stopped():
+            yield
+        self._sending_seconds += time.perf_counter() - begin
+
+    def add_reduction(self, first_bucket: Instant, last_bucket: Instant) -> None:
         """Is called when the mean has arrived."""
         if self.is_on:
-            self._reductions.append(_Reduction(first_bucket, last_gradient, self.now()))
+            self._reductions.append(_Reduction(first_bucket, last_bucket, self.now()))
 
     def end_step(self) -> None:
         if not self.is_on:
             return
         end = self.now()
+        script = script_clock.read() if self._is_on_cpu else ScriptTime()
         self._count += 1
         if self._last_end is not None and self._reductions:
-            self._steps.append(_Step(self._count, self._last_end, end, self._reductions))
+            step = _Step(
+                number=self._count,
+                begin=self._last_end,
+                end=end,
+                reductions=self._reductions,
+                script=script.minus(self._script_at_last_end),
+                sending_seconds=self._sending_seconds,
+            )
+            self._steps.append(step)
         self._last_end = end
+        self._script_at_last_end = script
         self._reductions = []
+        self._sending_seconds = 0.0
 
     def take_oldest(self) -> StepTimes:
         if not self._steps or not _instants.has_passed(self._steps[0].end):
             return StepTimes()
-        number, begin, end, reductions = self._steps.popleft()
-        return StepTimes(
-            number=number,
-            period_ms=elapsed_ms(begin, end),
-            wait_ms=sum(elapsed_ms(one.last_gradient, one.mean) for one in reductions),
-            overlap_ms=sum(elapsed_ms(one.first_bucket, one.last_gradient) for one in reductions),
+        step = self._steps.popleft()
+        reductions = step.reductions
+        times = StepTimes(
+            number=step.number,
+            period_ms=elapsed_ms(step.begin, step.end),
+            wait_ms=sum(elapsed_ms(one.last_bucket, one.mean) for one in reductions),
+            overlap_ms=sum(elapsed_ms(one.first_bucket, one.last_bucket) for one in reductions),
             reductions=len(reductions),
         )
+        if not self._is_on_cpu:
+            return times
+        lost_ms = max(0, times.period_ms - times.wait_ms - 1e3 * step.script.alone)
+        work_ms = min(lost_ms, 1e3 * (step.sending_seconds + step.script.contention))
+        return times._replace(work_ms=work_ms, overhead_ms=lost_ms - work_ms)

@@ -4,6 +4,7 @@ import torch
 
 from starling._errors import RunError
 from starling._loop.engine._stepper import Phase
+from starling._loop.model._script_time import script_clock
 from starling._loop.stepping._mode import StepMode
 
 
@@ -25,7 +26,8 @@ class ExactMode(StepMode):
                 if parameter.grad is not None:
                     parameter.grad.div_(scale.to(parameters.device))
         assert self._session.plan.inner is not None
-        self._session.plan.inner.update_model()
+        with script_clock.running():
+            self._session.plan.inner.update_model()
         self._count_step()
 
     def skip(self) -> None:

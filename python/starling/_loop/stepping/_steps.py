@@ -15,6 +15,7 @@ from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Iteration, Stepper
 from starling._loop.model._optimizer_patch import StateDictMethods
+from starling._loop.model._script_time import script_clock
 from starling._loop.plan._run_length import known_steps
 from starling._loop.stepping import _schedulers
 from starling._loop.stepping._mode import StepMode
@@ -56,7 +57,7 @@ def _next_step(
     step: int | None = session.local_engine.steps()
     failure = None
     preemption = membership.preemption
-    with session.abort_on_error(), torch.no_grad():
+    with session.abort_on_error(), torch.no_grad(), script_clock.stopped():
         try:
             step = membership.before_step(session.local_engine.steps(), transfer)
         except Error as error:

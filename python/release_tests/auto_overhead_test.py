@@ -1,0 +1,191 @@
+"""On a CPU, method="auto" compares with the steps that the script would make without Starling."""
+
+import os
+import pathlib
+import re
+import types
+import unittest
+from unittest import mock
+
+import apis  # noqa: F401 (It finds `workers`.)
+import starling
+import torch
+from staged_jobs import on_nodes_of, printed
+from starling._gpu import _instants
+from starling._loop.auto import _probe, _spans, _timing, _window
+from starling._loop.auto._choice import Job, TimeShares
+from starling._loop.engine._stepper import Stepper
+from starling._loop.model import _script_time
+from starling._loop.replicas import _wait_meter
+from starling._loop.replicas._buckets import Bucket
+from starling._loop.replicas._finite_check import FiniteCheck
+from torch import nn
+from workers import on
+
+PASSES_MS = 90
+UPDATE_MS = 10
+
+
+class FakeCore:
+    """A core whose time only the known costs advance. The training and its traffic are real."""
+
+    def __init__(self):
+        self.wall = self.without_core = self.of_other_threads = 0.0
+        clock = types.SimpleNamespace(
+            perf_counter=lambda: self.wall,
+            process_time=lambda: self.of_other_threads,
+            thread_time=lambda: 0,
+        )
+        for module in _instants, _script_time, _spans, _timing, _wait_meter, _window:
+            mock.patch.object(module, "time", clock).start()
+        mock.patch.object(_script_time._CoreWaits, "seconds", lambda _: self.without_core).start()
+        mock.patch.object(_probe, "time_shares", return_value=TimeShares(1, 0)).start()
+        torch.set_num_threads(1)
+
+    def run(self, ms):
+        self.wall += ms / 1e3
+
+    def lose_core(self, ms, to_own_thread):
+        self.run(ms)
+        self.without_core += ms / 1e3
+        self.of_other_threads += to_own_thread * ms / 1e3
+
+    def charge(self, owner, name, ms):
+        real = getattr(owner, name)
+
+        def slower(*arguments):
+            self.run(ms)
+            return real(*arguments)
+
+        mock.patch.object(owner, name, slower).start()
+
+
+def messages_of(core, steps, in_passes=lambda step: None, **options):
+    """Returns what the first process has printed, or nothing in another."""
+    model = starling.DataParallel(nn.Linear(256, 256, bias=False), method="auto", **options)
+    optimizer = torch.optim.SGD(model.parameters(), 0.01)
+    optimizer.register_step_pre_hook(lambda *_: core.run(UPDATE_MS))
+    with printed() as text:
+        for step in range(steps):
+            core.run(PASSES_MS)
+            in_passes(step)
+            model(torch.randn(2, 256)).sum().backward()
+            optimizer.step()
+            optimizer.zero_grad()
+    return text.getvalue().splitlines()
+
+
+def goodputs(messages):
+    numbers = re.findall(r"expected goodput of (\d\.\d+)", " ".join(messages))
+    return [*map(float, numbers)]
+
+
+def wait_for_each_mean(core, ms):
+    core.charge(Bucket, "hand_out", ms)
+
+
+class ExactStageTest(unittest.TestCase):
+    @on(2)
+    def test_the_goodput_counts_starlings_code_and_its_threads(self):
+        core = FakeCore()
+        core.charge(Bucket, "collect", 10)
+        core.charge(FiniteCheck, "screen", 5)
+        messages = messages_of(core, 8, lambda _: core.lose_core(10, to_own_thread=True))
+        self.assertEqual(goodputs(messages), [100 / 125])
+
+    @on(2)
+    def test_a_lone_worker_would_also_lose_its_core_to_other_processes(self):
+        core = FakeCore()
+        messages = messages_of(core, 8, lambda _: core.lose_core(25, to_own_thread=False))
+        self.assertEqual(goodputs(messages), [1])
+
+    @on(2)
+    def test_the_goodput_counts_the_wait_for_a_slower_process(self):
+        core = FakeCore()
+        if torch.distributed.get_rank() == 0:
+            wait_for_each_mean(core, 100)
+            messages = messages_of(core, 8)
+        else:
+            messages = messages_of(core, 8, lambda _: core.run(100))
+        self.assertEqual(goodputs(messages), [0.67])
+
+    @on(2)
+    def test_a_goodput_that_does_not_hold_is_corrected(self):
+        on_nodes_of(1)
+        core = FakeCore()
+        messages = messages_of(core, 100, lambda step: core.lose_core(25 * (step > 8), True))
+        self.assertEqual(goodputs(messages), [1, 0.8])
+
+    def first_message(self, wait_ms, work_ms):
+        on_nodes_of(1)
+        core = FakeCore()
+        core.charge(Bucket, "collect", work_ms)
+        wait_for_each_mean(core, wait_ms)
+        return messages_of(core, 8)[0]
+
+    @on(2)
+    def test_a_short_wait_alone_keeps_it_exact(self):
+        self.assertIn("No other method should", self.first_message(wait_ms=20, work_ms=0))
+
+    @on(2)
+    def test_the_same_wait_makes_it_leave_where_the_traffic_takes_processor_time(self):
+        self.assertIn("leaves all-reduce", self.first_message(wait_ms=20, work_ms=40))
+
+    @on(2)
+    def test_processor_time_alone_keeps_it_exact(self):
+        self.assertIn("too little to give up", self.first_message(wait_ms=5, work_ms=100))
+
+
+class LocalStepsTest(unittest.TestCase):
+    def reviewed(self, recipe):
+        """Returns the printed goodputs and the last job, with a turn in every step."""
+        core = FakeCore()
+        core.charge(Stepper, "begin", 15)
+        settings = {"recipe": recipe, "mixing.every_steps": 1}
+        with mock.patch.object(Job, "choose", autospec=True, side_effect=Job.choose) as choose:
+            messages = messages_of(core, 120, lambda _: core.lose_core(10, True), set=settings)
+        shared = [
+            call.args[0] for call in choose.call_args_list if len(call.args[0].times.node) == 2
+        ]
+        return goodputs(messages), shared
+
+    @on(2)
+    def test_the_transports_threads_count_as_a_turns_work(self):
+        printed_goodputs, jobs = self.reviewed("methods/slow_link")
+        self.assertEqual(printed_goodputs[-1], 100 / 125)
+        self.assertAlmostEqual(jobs[-1].times.step_ms[0], 115)
+        self.assertAlmostEqual(jobs[-1].recipe.compression_ms + jobs[-1].recipe.turn_ms, 10)
+
+    @on(2)
+    def test_revision_1_chooses_from_whole_steps_but_prints_the_same(self):
+        printed_goodputs, jobs = self.reviewed("methods/slow_link_v1")
+        self.assertEqual(printed_goodputs[-1], 100 / 125)
+        self.assertAlmostEqual(jobs[-1].times.step_ms[0], 125)
+
+
+def policies_of_gloos_receivers():
+    tasks = pathlib.Path("/proc/self/task").iterdir()
+    receivers = [int(task.name) for task in tasks if "gloo_tcp" in (task / "comm").read_text()]
+    return {thread: os.sched_getscheduler(thread) for thread in receivers}
+
+
+class GlooThreadsTest(unittest.TestCase):
+    def new_policies(self, of_script):
+        os.sched_setscheduler(0, of_script, os.sched_param(0))
+        earlier = policies_of_gloos_receivers()
+        self.model = starling.DataParallel(nn.Linear(2, 2), method="auto")
+        self.assertEqual(os.sched_getscheduler(0), of_script)
+        policies = policies_of_gloos_receivers()
+        return {policies[thread] for thread in policies.keys() - earlier.keys()}
+
+    @on(2)
+    def test_they_preempt_nobody_and_the_script_keeps_its_policy(self):
+        self.assertEqual(self.new_policies(os.SCHED_OTHER), {os.SCHED_BATCH})
+
+    @on(2)
+    def test_a_policy_that_the_user_has_chosen_stays(self):
+        self.assertEqual(self.new_policies(os.SCHED_IDLE), {os.SCHED_IDLE})
+
+
+if __name__ == "__main__":
+    unittest.main()
