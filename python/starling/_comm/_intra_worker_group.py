@@ -11,8 +11,7 @@ import torch
 import torch.distributed as dist
 
 from starling import _torch_internals
-from starling._comm import _waits
-from starling._comm import _gloo_threads
+from starling._comm import _gloo_threads, _waits
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import RunError
 from starling._gpu import _device

@@ -14,7 +14,7 @@ import torch.distributed as dist
 from starling._doctor import _site_run
 from starling._doctor._late_copies import LateCopies
 from starling._doctor._loopback import Loopback
-from starling._doctor._site_run import INTERVAL, STEPS, SiteResult, RunSettings
+from starling._doctor._site_run import INTERVAL, STEPS, RunSettings, SiteResult
 from starling._doctor._verdict import FAILED, OK, SKIPPED, Verdict, count_unequal
 from starling._loop._data_parallel import DataParallel
 

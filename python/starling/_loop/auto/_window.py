@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 from starling._loop.auto._choice import compression_ms_of
 from starling._loop.auto._reading import ReadingClock, ReadingTime, StepTimeSum
-from starling._loop.auto._spans import Timestamp, Span, SpanTimer, SpanTimes
-from starling._loop.auto._worker_times import PendingTimes, LinkTotals, WorkerTimes, link_use
+from starling._loop.auto._spans import Span, SpanTimer, SpanTimes, Timestamp
+from starling._loop.auto._worker_times import LinkTotals, PendingTimes, WorkerTimes, link_use
 from starling._loop.engine._schedule import AutoSchedule
 from starling._loop.engine._session import Session
 from starling._loop.model._script_time import ScriptTime, script_clock
