@@ -12,8 +12,9 @@ import starling
 import torch
 from staged_jobs import on_nodes_of, printed
 from starling._gpu import _instants
-from starling._loop.auto import _probe, _spans, _timing, _window
-from starling._loop.auto._choice import Job, TimeShares
+from starling._loop.auto import _probe, _review, _spans, _timing, _window
+from starling._loop.auto._choice import TimeShares
+from starling._loop.engine._session import Session
 from starling._loop.engine._stepper import Stepper
 from starling._loop.model import _script_time
 from starling._loop.replicas import _wait_meter
@@ -137,30 +138,31 @@ class ExactStageTest(unittest.TestCase):
 
 
 class LocalStepsTest(unittest.TestCase):
-    def reviewed(self, recipe):
-        """Returns the printed goodputs and the last job, with a turn in every step."""
+    def reviewed(self, recipe, contention_ms):
+        """Returns the last goodput that was printed, and the times of a step and of its turn."""
         core = FakeCore()
-        core.charge(Stepper, "begin", 15)
+        core.charge(Stepper, "begin", 10)
+        core.charge(Session, "measure_rows", 10)
         settings = {"recipe": recipe, "mixing.every_steps": 1}
-        with mock.patch.object(Job, "choose", autospec=True, side_effect=Job.choose) as choose:
-            messages = messages_of(core, 120, lambda _: core.lose_core(10, True), set=settings)
-        shared = [
-            call.args[0] for call in choose.call_args_list if len(call.args[0].times.node) == 2
-        ]
-        return goodputs(messages), shared
+        with mock.patch.object(_review, "better_choice", wraps=_review.better_choice) as review:
+            messages = messages_of(
+                core, 120, lambda _: core.lose_core(contention_ms, True), set=settings
+            )
+        times, costs = review.call_args.args[0]
+        turn_ms = costs.compression_ms + costs.turn_ms
+        return goodputs(messages)[-1], round(times.step_ms[0], 6), round(turn_ms, 6)
 
     @on(2)
     def test_the_transports_threads_count_as_a_turns_work(self):
-        printed_goodputs, jobs = self.reviewed("methods/slow_link")
-        self.assertEqual(printed_goodputs[-1], 100 / 125)
-        self.assertAlmostEqual(jobs[-1].times.step_ms[0], 115)
-        self.assertAlmostEqual(jobs[-1].recipe.compression_ms + jobs[-1].recipe.turn_ms, 10)
+        self.assertEqual(self.reviewed("methods/slow_link", 5), (100 / 125, 110, 15))
 
     @on(2)
     def test_revision_1_chooses_from_whole_steps_but_prints_the_same(self):
-        printed_goodputs, jobs = self.reviewed("methods/slow_link_v1")
-        self.assertEqual(printed_goodputs[-1], 100 / 125)
-        self.assertAlmostEqual(jobs[-1].times.step_ms[0], 125)
+        self.assertEqual(self.reviewed("methods/slow_link_v1", 5), (100 / 125, 115, 10))
+
+    @on(2)
+    def test_busy_threads_of_the_script_at_most_double_a_turns_work(self):
+        self.assertEqual(self.reviewed("methods/slow_link", 80), (170 / 200, 180, 20))
 
 
 def policies_of_gloos_receivers():

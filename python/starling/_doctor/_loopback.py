@@ -90,9 +90,8 @@ class Loopback:
 
     def __init__(self) -> None:
         self._resources = contextlib.ExitStack()
-        self._partner: PartnerProcess | None = (
-            None  # only in the first process, from the first run on
-        )
+        # Only the first process has one, from the first run on.
+        self._partner: PartnerProcess | None = None
 
     def _start_run(self, work: Callable[..., object], lanes: int) -> str:
         if self._partner is None:
