@@ -51,6 +51,12 @@ EDITS: dict[str, dict[str, dict[str, str]]] = {
     RELEASE: {
         # The table must name every recipe.
         "docs/combinations.md": {"`slow_link` and `low": "`slow_link`, `slow_link_v1` and `low"},
+        # Its emulator has no memory left after a failed allocation, which the doctor provokes.
+        "tools/referee/gpu.cc": {
+            "  const size_t offset = used_.": (
+                "  if (bytes >= kMemoryBytes) return nullptr;\n  const size_t offset = used_."
+            ),
+        },
         # The private modules of auto have other names. Its recipe needs the option in one job.
         "python/release_tests/auto_changes_test.py": {
             **_SCHEDULE,
