@@ -71,7 +71,8 @@ class ScriptClock(threading.local):
     def _advance(self) -> None:
         if self._core_waits is None:
             return
-        now, waited = time.perf_counter(), self._core_waits.seconds()
+        now = time.perf_counter()
+        waited = self._core_waits.seconds()
         if self._is_in_script:
             then, waited_then = self._last_reading
             self._in_script += now - then

@@ -111,15 +111,16 @@ class WaitMeter:
             return StepTimes()
         step = self._steps.popleft()
         reductions = step.reductions
-        times = StepTimes(
+        period_ms = elapsed_ms(step.begin, step.end)
+        wait_ms = sum(elapsed_ms(one.last_bucket, one.mean) for one in reductions)
+        lost_ms = max(0, period_ms - wait_ms - 1e3 * step.script.alone) if self._is_on_cpu else 0
+        work_ms = min(lost_ms, 1e3 * (step.sending_seconds + step.script.contention))
+        return StepTimes(
             number=step.number,
-            period_ms=elapsed_ms(step.begin, step.end),
-            wait_ms=sum(elapsed_ms(one.last_bucket, one.mean) for one in reductions),
+            period_ms=period_ms,
+            wait_ms=wait_ms,
             overlap_ms=sum(elapsed_ms(one.first_bucket, one.last_bucket) for one in reductions),
             reductions=len(reductions),
+            work_ms=work_ms,
+            overhead_ms=lost_ms - work_ms,
         )
-        if not self._is_on_cpu:
-            return times
-        lost_ms = max(0, times.period_ms - times.wait_ms - 1e3 * step.script.alone)
-        work_ms = min(lost_ms, 1e3 * (step.sending_seconds + step.script.contention))
-        return times._replace(work_ms=work_ms, overhead_ms=lost_ms - work_ms)
