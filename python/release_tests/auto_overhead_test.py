@@ -39,7 +39,8 @@ class FakeCore:
         )
         for module in _instants, _script_time, _spans, _timing, _wait_meter, _window:
             mock.patch.object(module, "time", clock).start()
-        mock.patch.object(_script_time._CoreWaits, "seconds", lambda _: self.without_core).start()
+        self.read_core_waits = mock.Mock(side_effect=lambda: self.without_core)
+        mock.patch.object(_script_time._CoreWaits, "seconds", self.read_core_waits).start()
         mock.patch.object(_probe, "time_shares", return_value=TimeShares(1, 0)).start()
         torch.set_num_threads(1)
 
@@ -117,6 +118,14 @@ class ExactStageTest(unittest.TestCase):
         messages = messages_of(core, 100, lambda step: core.lose_core(25 * (step > 8), True))
         self.assertEqual(goodputs(messages), [1, 0.8])
 
+    @on(2)
+    def test_on_one_machine_it_stops_measuring_once_it_has_chosen(self):
+        core = FakeCore()
+        readings = []
+        messages_of(core, 16, lambda _: readings.append(core.read_core_waits.call_count))
+        self.assertGreater(readings[10], 0)
+        self.assertEqual(readings[-1], readings[10])
+
     def first_message(self, wait_ms, work_ms):
         on_nodes_of(1)
         core = FakeCore()
@@ -183,6 +192,11 @@ class GlooThreadsTest(unittest.TestCase):
     @on(2)
     def test_they_preempt_nobody_and_the_script_keeps_its_policy(self):
         self.assertEqual(self.new_policies(os.SCHED_OTHER), {os.SCHED_BATCH})
+
+    @on(2)
+    def test_a_variable_restores_the_usual_policy(self):
+        with mock.patch.dict(os.environ, STARLING_GLOO_BATCH_POLICY="0"):
+            self.assertEqual(self.new_policies(os.SCHED_OTHER), {os.SCHED_OTHER})
 
     @on(2)
     def test_a_policy_that_the_user_has_chosen_stays(self):

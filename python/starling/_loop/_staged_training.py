@@ -9,7 +9,8 @@ import torch
 from starling import _torch_internals
 from starling._gpu._pieces import on_host
 from starling._loop._training import Training
-from starling._loop.auto._stages import AgreedUpdate, AutoStages, SavedStages
+from starling._loop.auto._saved_stages import SavedStages
+from starling._loop.auto._stages import AgreedUpdate, AutoStages
 from starling._loop.checkpoints import _saved_state
 from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import LoadedWeights

@@ -6,17 +6,17 @@ and each optimizer's training in its next step. The stages so far are part of ea
 
 import contextlib
 import dataclasses
-import json
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 import torch
 
 from starling._comm import _timeline
-from starling._errors import ConfigError, RunError
+from starling._errors import RunError
 from starling._loop.auto import _probe
 from starling._loop.auto._choice import LocalSteps, ModelSize, TimeShares
 from starling._loop.auto._connections import Connections
+from starling._loop.auto._saved_stages import SavedStages
 from starling._loop.auto._stage_choice import StageChooser, StageJob
 from starling._loop.auto._stage_report import StageReport
 from starling._loop.engine._session import UNDEFINED_WEIGHTS, Session
@@ -56,31 +56,6 @@ class AgreedUpdate(NamedTuple):
     reports: list[UpdateStatus]  # of the replicas
     times: list[StepTimes]
     have_all_finished: bool
-
-
-class SavedStages(NamedTuple):
-    """The state of AutoStages, which is equal in all processes."""
-
-    stages: list[Stage]
-    order: list[int] | None = None
-    overlaps: bool = True
-    stalls: int = 0
-
-    def to_text(self) -> str:
-        stages = [[one.at_step, one.method.value, one.offloads] for one in self.stages]
-        return json.dumps([stages, *self[1:]])
-
-    @classmethod
-    def from_text(cls, text: str) -> "SavedStages":
-        try:
-            (first, *others), order, overlaps, stalls = json.loads(text)
-            entries = [first, *others]
-            stages = [
-                Stage(int(at), Method(name), bool(offloads)) for at, name, offloads in entries
-            ]
-            return cls(stages, order and [*map(int, order)], bool(overlaps), int(stalls))
-        except (TypeError, ValueError, OverflowError) as error:
-            raise ConfigError(f'the state of method="auto" is damaged: {error}') from error
 
 
 class AutoStages:

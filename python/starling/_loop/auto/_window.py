@@ -16,7 +16,7 @@ from starling._loop.auto._spans import Span, SpanTimer, SpanTimes, Timestamp
 from starling._loop.auto._worker_times import LinkTotals, PendingTimes, WorkerTimes, link_use
 from starling._loop.engine._schedule import AutoSchedule
 from starling._loop.engine._session import Session
-from starling._loop.model._script_time import ScriptTime, script_clock
+from starling._loop.model._script_time import ScriptTime, ScriptTimeReader, script_clock
 
 # A window ends once it has all of these, and a whole interval.
 _SHORTEST_SECONDS = 2.0
@@ -73,8 +73,7 @@ class TimingWindow:
         self._last_end: Timestamp | None = None
         self._totals_at_last_end = link_use.totals
         self._reading = ReadingClock()
-        self._script_at_last_end = ScriptTime()
-        self._is_on_cpu = session.parameters.device.type == "cpu"
+        self._script_time = ScriptTimeReader(session.parameters.device)
         self._step_seconds = 0.0  # the mean of the latest window that has a step
         self._pause = _Pause()
         self._had_paused = False  # in the step before
@@ -108,7 +107,7 @@ class TimingWindow:
             mixing=timer.span,
             bytes_sent=session.bytes_sent - earlier_bytes,
             reads=self._reading.take(),
-            script=self._take_script_time(),
+            script=self._script_time.take(),
             has_trained=has_trained,
             mixes=session.engine.mixes(),
             pause=self._pause,
@@ -118,12 +117,6 @@ class TimingWindow:
         # The queue is global, and must not keep the session alive.
         record = functools.partial(_record_if_alive, weakref.ref(self), step, self._sums)
         link_use.record_in_order(PendingTimes(timer.span.has_passed, record))
-
-    def _take_script_time(self) -> ScriptTime:
-        earlier = self._script_at_last_end
-        if self._is_on_cpu:
-            self._script_at_last_end = script_clock.read()
-        return self._script_at_last_end.minus(earlier)
 
     def record(self, step: _Step, sums: _Sums) -> None:
         membership = self._session.membership

@@ -20,7 +20,7 @@ _SCHEDULER_STATISTICS = "/proc/thread-self/schedstat"
 
 
 class ScriptTime(NamedTuple):
-    """Totals in seconds, or their growth over some steps."""
+    """The seconds that a thread has spent outside Starling, in all or in some steps."""
 
     in_script: float = 0
     without_core: float = 0  # the part of that in which the thread was ready, but did not run
@@ -59,9 +59,13 @@ class _CoreWaits:
 
 
 class ScriptClock(threading.local):
-    """Runs while a thread is in the script's code, which includes its optimizer's update."""
+    """Runs while a thread is in the script's code, which includes its optimizer's update.
+
+    Each start and stop costs a system call, so it only runs while it has a reader.
+    """
 
     def __init__(self) -> None:
+        self._readers: weakref.WeakSet[ScriptTimeReader] = weakref.WeakSet()
         self._core_waits: _CoreWaits | None = None  # until it is first read
         self._is_in_script = True
         self._in_script = 0.0
@@ -69,7 +73,7 @@ class ScriptClock(threading.local):
         self._last_reading = 0.0, 0.0
 
     def _advance(self) -> None:
-        if self._core_waits is None:
+        if self._core_waits is None or not self._readers:
             return
         now = time.perf_counter()
         waited = self._core_waits.seconds()
@@ -98,7 +102,12 @@ class ScriptClock(threading.local):
         """Encloses the script's work inside `stopped`."""
         return contextlib.nullcontext() if self._is_in_script else self._switched(True)
 
-    def read(self) -> ScriptTime:
+    def remove_reader(self, reader: "ScriptTimeReader") -> None:
+        self._readers.discard(reader)
+
+    def read(self, reader: "ScriptTimeReader") -> ScriptTime:
+        """Returns totals, of which only the growth between two readings has a meaning."""
+        self._readers.add(reader)
         if self._core_waits is None:
             self._core_waits = _CoreWaits()
             self._last_reading = time.perf_counter(), self._core_waits.seconds()
@@ -110,3 +119,24 @@ class ScriptClock(threading.local):
 
 
 script_clock = ScriptClock()
+
+
+class ScriptTimeReader:
+    """Divides the script's time among steps. On a GPU, all its times are 0."""
+
+    def __init__(self, device: torch.device) -> None:
+        self._is_on_cpu = device.type == "cpu"
+        self._earlier: ScriptTime | None = None
+
+    def take(self) -> ScriptTime:
+        """Returns the time since the last call. The first call only begins to count."""
+        if not self._is_on_cpu:
+            return ScriptTime()
+        earlier = self._earlier
+        self._earlier = script_clock.read(self)
+        return ScriptTime() if earlier is None else self._earlier.minus(earlier)
+
+    def stop(self) -> None:
+        """Makes the next call of `take` a first one."""
+        self._earlier = None
+        script_clock.remove_reader(self)

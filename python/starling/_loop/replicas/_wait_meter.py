@@ -10,7 +10,7 @@ import torch
 
 from starling._gpu import _instants
 from starling._gpu._instants import Instant, elapsed_ms
-from starling._loop.model._script_time import ScriptTime, script_clock
+from starling._loop.model._script_time import ScriptTime, ScriptTimeReader, script_clock
 
 
 class StepTimes(NamedTuple):
@@ -60,7 +60,7 @@ class WaitMeter:
         self._reductions: list[_Reduction] = []
         self._steps: collections.deque[_Step] = collections.deque()
         self._is_on_cpu = device.type == "cpu"
-        self._script_at_last_end = ScriptTime()
+        self._script_time = ScriptTimeReader(device)
         self._sending_seconds = 0.0
 
     def restart(self, is_on: bool) -> None:
@@ -68,6 +68,7 @@ class WaitMeter:
         self._last_end = None
         self._reductions = []
         self._steps.clear()
+        self._script_time.stop()
 
     def now(self) -> Instant:
         return _instants.now(self._device) if self.is_on else time.perf_counter()
@@ -89,7 +90,7 @@ class WaitMeter:
         if not self.is_on:
             return
         end = self.now()
-        script = script_clock.read() if self._is_on_cpu else ScriptTime()
+        script = self._script_time.take()
         self._count += 1
         if self._last_end is not None and self._reductions:
             step = _Step(
@@ -97,12 +98,11 @@ class WaitMeter:
                 begin=self._last_end,
                 end=end,
                 reductions=self._reductions,
-                script=script.minus(self._script_at_last_end),
+                script=script,
                 sending_seconds=self._sending_seconds,
             )
             self._steps.append(step)
         self._last_end = end
-        self._script_at_last_end = script
         self._reductions = []
         self._sending_seconds = 0.0
 
