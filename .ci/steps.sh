@@ -137,9 +137,9 @@ package_with_pypi() {
   provide_wheel || return
   as_user 'pip/bin/pip install --quiet accelerate datasets lightning omegaconf optuna peft transformers trl
     export CXX=$(echo "$XDG_CACHE_HOME"/starling-build/env-*/compiler/g++)
-    for test in "$0"/python/release_tests/{*_test,optuna_guide}.py; do
-      PATH=~/pip/bin:$PATH python -B "$test" || failed=1
-    done
+    export PATH=~/pip/bin:$PATH
+    python -B "$0/tools/wheel/installed_tests.py" || failed=1
+    python -B "$0/python/release_tests/optuna_guide.py" || failed=1
     exit "${failed:-0}"'
 }
 

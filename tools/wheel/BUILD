@@ -102,6 +102,7 @@ py_library(
     name = "pinned_tests",
     srcs = [
         "forked_tests.py",
+        "installed_tests.py",
         "pinned_packages.py",
         "pinned_tests.py",
     ],

@@ -15,6 +15,7 @@ import tempfile
 from pathlib import Path
 from typing import NamedTuple
 
+import installed_tests
 import pinned_packages
 import pinned_tests
 
@@ -189,7 +190,7 @@ def apply_edits(release: str, tree: Path) -> None:
 
 def run_files(release: str, tree: Path, names: list[str]) -> bool:
     print(f"== release {release}: {' '.join(names)}", flush=True)
-    pinned = pinned_packages.installed(tree / pinned_tests.FOLDER / "requirements.txt")
+    pinned = pinned_packages.installed(tree / installed_tests.FOLDER / "requirements.txt")
     flags = [f"--without={case}" for case in LEFT_OUT[release]]
     return pinned_tests.run_files(tree, names, pinned, flags)
 
@@ -204,7 +205,7 @@ def main(release: str | None, names: list[str], shard: Shard) -> bool:
             apply_edits(commit, tree)
         known = pinned_tests.all_files(trees[chosen])
         if unknown := [name for name in names if name not in known]:
-            sys.exit(f"{pinned_tests.FOLDER} of {chosen} has no test {', '.join(unknown)}")
+            sys.exit(f"{installed_tests.FOLDER} of {chosen} has no test {', '.join(unknown)}")
         wanted = {chosen: names or known, **earlier}
         files = [(commit, name) for commit in wanted for name in wanted[commit]]
         of_shard: dict[str, list[str]] = {}

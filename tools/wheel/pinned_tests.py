@@ -3,25 +3,22 @@
 The base knows no torch, so the libraries of this build serve.
 """
 
-import subprocess
 import sys
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
+import installed_tests
 from debian_wheel import DebianWheel
 from environment import clean_variables, run
 
-FOLDER = Path("python/release_tests")
-_TOOLS = Path(__file__).resolve().parents[1]
-_RUNNER = [_TOOLS / "case_times.py", _TOOLS / "wheel/forked_tests.py"]
 # With these, Starling would look for relative paths where Bazel was called, and Python would not
 # find the modules beside a script.
 _BAZEL_VARIABLES = ("BUILD_WORKING_DIRECTORY", "PYTHONSAFEPATH", "TEST_TIMEOUT")
 
 
 def all_files(tree: Path) -> list[str]:
-    return sorted(["cluster_guide.py", *(test.name for test in (tree / FOLDER).glob("*_test.py"))])
+    return sorted(["cluster_guide.py", *installed_tests.test_files(tree)])
 
 
 def _packages_of(venv: Path) -> Path:
@@ -39,27 +36,13 @@ def _install(scratch: Path, pinned: Path) -> Path:
 
 
 def run_files(tree: Path, names: list[str], pinned: Path, flags: Sequence[str] = ()) -> bool:
-    """Says whether the tests have passed. The working directory must be that of the runfiles.
+    """As that of installed_tests. The working directory must be that of the runfiles.
 
-    Args:
-        tree: The source tree that has the tests.
-        names: Of files in its python/release_tests.
-        pinned: The virtual environment with PyPI's packages.
-        flags: For forked_tests.py.
+    `pinned` is the virtual environment with PyPI's packages.
     """
-    tests = [tree / FOLDER / name for name in names]
-    on_referee = [test for test in tests if "\nimport gpus" in test.read_text()]
-    on_cpus = [test for test in tests if test not in on_referee]
     variables = clean_variables()
     for name in _BAZEL_VARIABLES:
         variables.pop(name, None)
     with tempfile.TemporaryDirectory() as scratch:
         python = _install(Path(scratch), pinned)
-        codes = [
-            subprocess.call(
-                [python, "-B", *_RUNNER, *flags, *more, *files], cwd=scratch, env=variables
-            )
-            for more, files in [([f"--referee={tree}/tools/referee"], on_referee), ([], on_cpus)]
-            if files
-        ]
-    return not any(codes)
+        return installed_tests.run_files(python, tree, names, flags, variables)
