@@ -30,7 +30,6 @@ struct QueueOptions {
   bool resume = false;        // whether to continue runs that were interrupted
   bool retry_failed = false;  // whether to run once more what had failed before
   bool fail_fast = false;     // whether to stop at the first failure
-  bool runs_trials = false;   // whose progress shows the metric that ranks them
 
   // Returns the command for a run that may use so many cores.
   std::function<std::vector<std::string>(const SweepRun& run, int cores)> command;
@@ -39,6 +38,7 @@ struct QueueOptions {
   std::function<void()>
       run_ended;                // called after each run, for instance to write tables; may be empty
   ForkServer* forks = nullptr;  // if not null, all commands are this program's, and are forked
+  bool runs_trials = false;     // whose progress shows the metric that ranks them
 };
 
 enum class QueueEnd {
