@@ -116,6 +116,8 @@ apart() {
   local output=$scratch/output
   local bazel=(./bazelw --output_base="$output")
   local flags=("${flags[@]}" --symlink_prefix=/ --noremote_upload_local_results)
+  # Its //... would follow this link into the usual output folder. The next build makes it again.
+  rm -f -- "bazel-$(basename -- "$(pwd -P)")"
   "$@"
   [ -d "$output" ] || return 0
   "${bazel[@]}" shutdown
