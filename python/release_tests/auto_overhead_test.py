@@ -3,6 +3,8 @@
 import os
 import pathlib
 import re
+import threading
+import time
 import types
 import unittest
 from unittest import mock
@@ -16,7 +18,9 @@ from starling._loop.auto import _probe, _review, _spans, _timing, _window
 from starling._loop.auto._choice import TimeShares
 from starling._loop.engine._session import Session
 from starling._loop.engine._stepper import Stepper
+from starling._loop.lanes._executor import THREAD_NAME
 from starling._loop.model import _script_time
+from starling._loop.model._script_threads import ScriptThreads
 from starling._loop.replicas import _wait_meter
 from starling._loop.replicas._buckets import Bucket
 from starling._loop.replicas._finite_check import FiniteCheck
@@ -31,7 +35,7 @@ class FakeCore:
     """A core whose time only the known costs advance. The training and its traffic are real."""
 
     def __init__(self):
-        self.wall = self.without_core = self.of_other_threads = 0.0
+        self.wall = self.without_core = self.of_other_threads = self.of_loader = 0.0
         clock = types.SimpleNamespace(
             perf_counter=lambda: self.wall,
             process_time=lambda: self.of_other_threads,
@@ -41,6 +45,7 @@ class FakeCore:
             mock.patch.object(module, "time", clock).start()
         self.read_core_waits = mock.Mock(side_effect=lambda: self.without_core)
         mock.patch.object(_script_time._CoreWaits, "seconds", self.read_core_waits).start()
+        mock.patch.object(ScriptThreads, "seconds", lambda _: self.of_loader).start()
         mock.patch.object(_probe, "time_shares", return_value=TimeShares(1, 0)).start()
         torch.set_num_threads(1)
 
@@ -51,6 +56,10 @@ class FakeCore:
         self.run(ms)
         self.without_core += ms / 1e3
         self.of_other_threads += to_own_thread * ms / 1e3
+
+    def lose_core_to_loader(self, ms):
+        self.lose_core(ms, to_own_thread=True)
+        self.of_loader += ms / 1e3
 
     def charge(self, owner, name, ms):
         real = getattr(owner, name)
@@ -100,6 +109,16 @@ class ExactStageTest(unittest.TestCase):
         core = FakeCore()
         messages = messages_of(core, 8, lambda _: core.lose_core(25, to_own_thread=False))
         self.assertEqual(goodputs(messages), [1])
+
+    @on(2)
+    def test_a_lone_worker_would_also_lose_its_core_to_its_loader(self):
+        core = FakeCore()
+
+        def in_passes(_):
+            core.lose_core_to_loader(50)
+            core.lose_core(50, to_own_thread=True)
+
+        self.assertEqual(goodputs(messages_of(core, 8, in_passes)), [150 / 200])
 
     @on(2)
     def test_the_goodput_counts_the_wait_for_a_slower_process(self):
@@ -170,8 +189,41 @@ class LocalStepsTest(unittest.TestCase):
         self.assertEqual(self.reviewed("methods/slow_link_v1", 5), (100 / 125, 115, 10))
 
     @on(2)
-    def test_busy_threads_of_the_script_at_most_double_a_turns_work(self):
+    def test_native_threads_of_the_script_at_most_double_a_turns_work(self):
         self.assertEqual(self.reviewed("methods/slow_link", 80), (170 / 200, 180, 20))
+
+
+class ScriptThreadsTest(unittest.TestCase):
+    BUSY_SECONDS = 0.05
+
+    def readings_around_thread(self, name):
+        """Returns the growth of the total after the thread's work, and after its end."""
+        has_worked = threading.Event()
+        may_end = threading.Event()
+
+        def work():
+            while time.thread_time() < self.BUSY_SECONDS:
+                pass
+            has_worked.set()
+            may_end.wait()
+
+        threads = ScriptThreads()
+        first = threads.seconds()
+        thread = threading.Thread(target=work, name=name, daemon=True)
+        thread.start()
+        has_worked.wait()
+        after_work = threads.seconds()
+        may_end.set()
+        thread.join()
+        return after_work - first, threads.seconds() - first
+
+    def test_a_loaders_time_counts_once_and_stays_after_its_end(self):
+        for seconds in self.readings_around_thread("loader"):
+            self.assertGreaterEqual(seconds, self.BUSY_SECONDS)
+            self.assertLess(seconds, 2 * self.BUSY_SECONDS)
+
+    def test_starlings_threads_do_not_count(self):
+        self.assertLess(max(self.readings_around_thread(THREAD_NAME)), self.BUSY_SECONDS)
 
 
 def policies_of_gloos_receivers():

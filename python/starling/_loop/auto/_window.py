@@ -168,8 +168,8 @@ class TimingWindow:
     def _contention_seconds(self) -> float:
         """Returns what the transport's threads have taken from the script's.
 
-        The threads of the script or of a worker's own DDP look the same, but a longer interval
-        would not help against them. Hence the limit.
+        The native threads of the script's libraries or of a worker's own DDP look the same, but a
+        longer interval would not help against them. Hence the limit.
         """
         if len(self._session.mesh.worker_ranks) > 1:
             return 0

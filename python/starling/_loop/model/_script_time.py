@@ -15,6 +15,8 @@ from typing import NamedTuple
 
 import torch
 
+from starling._loop.model._script_threads import ScriptThreads
+
 # Its second number is the nanoseconds for which the thread has waited for a core.
 _SCHEDULER_STATISTICS = "/proc/thread-self/schedstat"
 
@@ -24,7 +26,7 @@ class ScriptTime(NamedTuple):
 
     in_script: float = 0
     without_core: float = 0  # the part of that in which the thread was ready, but did not run
-    of_other_threads: float = 0  # their processor time
+    of_other_threads: float = 0  # the processor time of those that are not the script's
 
     def plus(self, other: "ScriptTime") -> "ScriptTime":
         return ScriptTime(*map(operator.add, self, other))
@@ -34,7 +36,7 @@ class ScriptTime(NamedTuple):
 
     @property
     def contention(self) -> float:
-        """Leaves out what other processes have taken, which a lone worker would lose too."""
+        """Leaves out what a lone worker would lose too, to other processes or its own threads."""
         return max(0, min(self.without_core, self.of_other_threads))
 
     @property
@@ -67,6 +69,7 @@ class ScriptClock(threading.local):
     def __init__(self) -> None:
         self._readers: weakref.WeakSet[ScriptTimeReader] = weakref.WeakSet()
         self._core_waits: _CoreWaits | None = None  # until it is first read
+        self._script_threads = ScriptThreads()
         self._is_in_script = True
         self._in_script = 0.0
         self._without_core = 0.0
@@ -112,10 +115,13 @@ class ScriptClock(threading.local):
             self._core_waits = _CoreWaits()
             self._last_reading = time.perf_counter(), self._core_waits.seconds()
         self._advance()
-        # With several threads for its kernels, the others' time is mostly the script's own.
-        is_single_threaded = torch.get_num_threads() == 1
-        of_others = time.process_time() - time.thread_time() if is_single_threaded else 0
-        return ScriptTime(self._in_script, self._without_core, of_others)
+        return ScriptTime(self._in_script, self._without_core, self._seconds_of_other_threads())
+
+    def _seconds_of_other_threads(self) -> float:
+        if torch.get_num_threads() > 1:  # Most of them would be those of the script's kernels.
+            return 0
+        of_script = time.thread_time() + self._script_threads.seconds()
+        return time.process_time() - of_script
 
 
 script_clock = ScriptClock()
