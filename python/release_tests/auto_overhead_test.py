@@ -20,7 +20,7 @@ from starling._loop.engine._session import Session
 from starling._loop.engine._stepper import Stepper
 from starling._loop.lanes._executor import THREAD_NAME
 from starling._loop.model import _script_time
-from starling._loop.model._script_threads import ScriptThreads
+from starling._loop.model._background_thread_clock import BackgroundThreadClock
 from starling._loop.replicas import _wait_meter
 from starling._loop.replicas._buckets import Bucket
 from starling._loop.replicas._finite_check import FiniteCheck
@@ -45,7 +45,7 @@ class FakeCore:
             mock.patch.object(module, "time", clock).start()
         self.read_core_waits = mock.Mock(side_effect=lambda: self.without_core)
         mock.patch.object(_script_time._CoreWaits, "seconds", self.read_core_waits).start()
-        mock.patch.object(ScriptThreads, "seconds", lambda _: self.of_loader).start()
+        mock.patch.object(BackgroundThreadClock, "seconds", lambda _: self.of_loader).start()
         mock.patch.object(_probe, "time_shares", return_value=TimeShares(1, 0)).start()
         torch.set_num_threads(1)
 
@@ -193,7 +193,7 @@ class LocalStepsTest(unittest.TestCase):
         self.assertEqual(self.reviewed("methods/slow_link", 80), (170 / 200, 180, 20))
 
 
-class ScriptThreadsTest(unittest.TestCase):
+class BackgroundThreadClockTest(unittest.TestCase):
     BUSY_SECONDS = 0.05
 
     def readings_around_thread(self, name):
@@ -207,15 +207,15 @@ class ScriptThreadsTest(unittest.TestCase):
             has_worked.set()
             may_end.wait()
 
-        threads = ScriptThreads()
-        first = threads.seconds()
+        clock = BackgroundThreadClock()
+        first = clock.seconds()
         thread = threading.Thread(target=work, name=name, daemon=True)
         thread.start()
         has_worked.wait()
-        after_work = threads.seconds()
+        after_work = clock.seconds()
         may_end.set()
         thread.join()
-        return after_work - first, threads.seconds() - first
+        return after_work - first, clock.seconds() - first
 
     def test_a_loaders_time_counts_once_and_stays_after_its_end(self):
         for seconds in self.readings_around_thread("loader"):

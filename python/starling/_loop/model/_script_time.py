@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 import torch
 
-from starling._loop.model._script_threads import ScriptThreads
+from starling._loop.model._background_thread_clock import BackgroundThreadClock
 
 # Its second number is the nanoseconds for which the thread has waited for a core.
 _SCHEDULER_STATISTICS = "/proc/thread-self/schedstat"
@@ -69,7 +69,7 @@ class ScriptClock(threading.local):
     def __init__(self) -> None:
         self._readers: weakref.WeakSet[ScriptTimeReader] = weakref.WeakSet()
         self._core_waits: _CoreWaits | None = None  # until it is first read
-        self._script_threads = ScriptThreads()
+        self._background_clock = BackgroundThreadClock()
         self._is_in_script = True
         self._in_script = 0.0
         self._without_core = 0.0
@@ -120,7 +120,7 @@ class ScriptClock(threading.local):
     def _seconds_of_other_threads(self) -> float:
         if torch.get_num_threads() > 1:  # Most of them would be those of the script's kernels.
             return 0
-        of_script = time.thread_time() + self._script_threads.seconds()
+        of_script = time.thread_time() + self._background_clock.seconds()
         return time.process_time() - of_script
 
 

@@ -21,8 +21,8 @@ def _background_threads() -> list[threading.Thread]:
     return [thread for thread in others if not thread.name.startswith(_STARLINGS_PREFIX)]
 
 
-class ScriptThreads:
-    """The script's Python threads other than the calling one."""
+class BackgroundThreadClock:
+    """Sums the processor time of the script's Python threads, without the calling one."""
 
     def __init__(self) -> None:
         self._last_readings: dict[threading.Thread, float] = {}
