@@ -24,6 +24,7 @@ starling_test(
         ":knock",
         ":lost_lead",
         ":network",
+        ":sockets",
         "//core:status",
         "//third_party/zeromq",
     ],
@@ -168,7 +169,9 @@ starling_library(
         ":launch_environment",
         ":network",
         "//core:status",
+        "//third_party/glog",
         "//third_party/mpi",
+        "//third_party/sodium",
     ],
 )
 
@@ -188,6 +191,11 @@ starling_library(
 
 starling_test(name = "process_group_test", deps = [":process_group", "//core:status"])
 
-starling_library(name = "sockets", deps = ["//third_party/zeromq"])
+starling_library(
+    name = "sockets",
+    deps = ["//third_party/glog", "//third_party/sodium", "//third_party/zeromq"],
+)
 
-starling_test(name = "sockets_test", tags = ["zeromq"], deps = [":network", ":sockets"])
+starling_test(name = "sockets_test", tags = ["zeromq"], deps = [":network", ":sockets", ":wiretap"])
+
+starling_library(name = "wiretap", testonly = True, deps = ["//third_party/zeromq"])

@@ -26,6 +26,7 @@ namespace starling {
 namespace {
 
 constexpr size_t kMaxMessage = 64 << 20;
+constexpr size_t kCurveOverhead = 64;        // what CURVE adds to a frame, rounded up
 constexpr int kFarewellMilliseconds = 2000;  // how long a process that leaves still sends
 constexpr int kNobody = -1;
 constexpr char kAnywhere[] = "0.0.0.0";  // all addresses of this machine
@@ -86,7 +87,7 @@ absl::StatusOr<std::unique_ptr<ControlChannel>> ControlChannel::Open(const std::
     socket.set(zmq::sockopt::linger, kFarewellMilliseconds);
     socket.set(zmq::sockopt::router_mandatory, true);
     socket.set(zmq::sockopt::backlog, SOMAXCONN);
-    socket.set(zmq::sockopt::maxmsgsize, static_cast<int64_t>(kMaxMessage));
+    socket.set(zmq::sockopt::maxmsgsize, static_cast<int64_t>(kMaxMessage + kCurveOverhead));
     AskForPass(&socket, {word, network.secret});
     channel->watch_ =
         WatchSocket(&channel->context_, &socket, ZMQ_EVENT_LISTENING | ZMQ_EVENT_ACCEPT_FAILED);
@@ -154,6 +155,7 @@ absl::StatusOr<std::unique_ptr<ControlChannel>> ControlChannel::Join(
         absl::StrCat("control channel: \"", address, "\" is not the address of a coordinator"));
   }
   const std::vector<std::string> hosts(words.begin() + 3, words.end());
+  bool was_turned_away = false;
   try {
     std::unique_ptr<ControlChannel> channel(new ControlChannel(process, processes, network));
     // Some addresses cannot be reached from here, and at some another run may listen. So this tries
@@ -170,7 +172,10 @@ absl::StatusOr<std::unique_ptr<ControlChannel>> ControlChannel::Join(
       if (zmq_poll(items.data(), static_cast<int>(items.size()), wait) <= 0) continue;
       for (size_t i = 0; i < items.size(); ++i) {
         if (items[i].revents == 0) continue;
-        if (ReadEvent(&ways[i]->watch).kind != ZMQ_EVENT_HANDSHAKE_SUCCEEDED) continue;
+        if (ReadEvent(&ways[i]->watch).kind != ZMQ_EVENT_HANDSHAKE_SUCCEEDED) {
+          was_turned_away = true;
+          continue;
+        }
         channel->lead_host_ = hosts[i];
         channel->socket_ = std::move(ways[i]->socket);
         channel->socket_.set(zmq::sockopt::linger, kFarewellMilliseconds);
@@ -182,10 +187,11 @@ absl::StatusOr<std::unique_ptr<ControlChannel>> ControlChannel::Join(
   } catch (const zmq::error_t& error) {
     return SystemError(error.num());
   }
-  return LostLeadError(
-      absl::StrCat("process ", process, " (", ThisProcess(), ") cannot reach process 0 at port ",
-                   port, " of ", absl::StrJoin(hosts, ", "),
-                   "; the nodes must be able to open TCP connections to each other"));
+  return LostLeadError(absl::StrCat(
+      "process ", process, " (", ThisProcess(), ") cannot reach process 0 at port ", port, " of ",
+      absl::StrJoin(hosts, ", "),
+      was_turned_away ? "; what listens there hangs up, as a run with another secret does"
+                      : "; the nodes must be able to open TCP connections to each other"));
 }
 
 absl::Status ControlChannel::Start(Events events, absl::Duration patience) {

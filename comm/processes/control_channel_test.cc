@@ -24,6 +24,7 @@
 #include "comm/processes/knock.h"
 #include "comm/processes/lost_lead.h"
 #include "comm/processes/network.h"
+#include "comm/processes/sockets.h"
 #include "core/status.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -279,11 +280,12 @@ TEST(ControlChannel, StrangersAreTurnedAway) {
   std::thread start([&] { CHECK_OK(lead->Start(of_lead.Events(), kPatience)); });
   std::string wrong = lead->address();
   wrong[0] = wrong[0] == 'a' ? 'b' : 'a';
-  const auto stranger = ControlChannel::Join(wrong, 1, absl::Milliseconds(100));
+  const auto stranger = ControlChannel::Join(wrong, 1, absl::Seconds(1));
   EXPECT_EQ(stranger.status().code(), absl::StatusCode::kUnavailable);
   EXPECT_TRUE(IsLostLead(stranger.status()));
   EXPECT_THAT(stranger.status().ToString(), HasSubstr("process 1 (pid "));
   EXPECT_THAT(stranger.status().ToString(), HasSubstr("cannot reach process 0 at port "));
+  EXPECT_THAT(stranger.status().ToString(), HasSubstr("as a run with another secret does"));
   auto other = Join(*lead, 1, &of_other);
   start.join();
   other->Send(0, "mine");
@@ -310,7 +312,10 @@ TEST(ControlChannel, WithASecretItTakesTheSecretAndTheWord) {
   EXPECT_FALSE(join("this-era", {}, moment).ok());
   EXPECT_EQ(Knock("127.0.0.1", port, ours.secret, kPatience), PortState::kOurs);
   EXPECT_EQ(Knock("127.0.0.1", port, theirs.secret, kPatience), PortState::kOtherKeys);
-  EXPECT_EQ(Knock("127.0.0.1", PortOf(*Listen(2)), ours.secret, kPatience),
+  zmq::context_t context;
+  zmq::socket_t keyless(context, zmq::socket_type::dealer);
+  keyless.bind("tcp://127.0.0.1:*");
+  EXPECT_EQ(Knock("127.0.0.1", BoundPort(keyless), ours.secret, kPatience),
             PortState::kOtherProgram);
 
   auto other = join("this-era", ours, kPatience);

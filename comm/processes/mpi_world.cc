@@ -4,10 +4,14 @@
 
 #include <array>
 #include <cstdlib>
+#include <string>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "core/status.h"
+#include "glog/logging.h"
 #include "mpi.h"
+#include "sodium.h"
 
 namespace starling {
 namespace {
@@ -37,6 +41,35 @@ absl::Status Initialize(absl::string_view backend) {
     MPI_Finalize();
   });
   return absl::OkStatus();
+}
+
+// Returns process 0's `address` in every process. It holds the run's word and MPI does not encrypt,
+// so each process gets it in a box that is sealed for a key of its own.
+std::string BroadcastSealed(const MpiWorld& world, const std::string& address) {
+  constexpr size_t kTextBytes = 4096;
+  using Recipient = std::array<unsigned char, crypto_box_PUBLICKEYBYTES>;
+  using SealedBox = std::array<unsigned char, kTextBytes + crypto_box_SEALBYTES>;
+  CHECK_GE(sodium_init(), 0);
+  Recipient public_key{};
+  std::array<unsigned char, crypto_box_SECRETKEYBYTES> secret_key{};
+  crypto_box_keypair(public_key.data(), secret_key.data());
+  std::vector<Recipient> recipients(world.rank == 0 ? world.size : 0);
+  MPI_Gather(public_key.data(), sizeof(Recipient), MPI_BYTE, recipients.data(), sizeof(Recipient),
+             MPI_BYTE, 0, MPI_COMM_WORLD);
+
+  std::array<char, kTextBytes> text{};
+  address.copy(text.data(), text.size() - 1);
+  auto* const bytes = reinterpret_cast<unsigned char*>(text.data());
+  std::vector<SealedBox> boxes(recipients.size());
+  for (size_t i = 0; i < boxes.size(); ++i) {
+    CHECK_EQ(crypto_box_seal(boxes[i].data(), bytes, text.size(), recipients[i].data()), 0);
+  }
+  SealedBox own{};
+  MPI_Scatter(boxes.data(), sizeof(SealedBox), MPI_BYTE, own.data(), sizeof(SealedBox), MPI_BYTE, 0,
+              MPI_COMM_WORLD);
+  CHECK_EQ(
+      crypto_box_seal_open(bytes, own.data(), own.size(), public_key.data(), secret_key.data()), 0);
+  return text.data();
 }
 
 }  // namespace
@@ -77,15 +110,12 @@ void LeaveMpiUnfinalized() { may_finalize = false; }
 absl::StatusOr<std::unique_ptr<ControlChannel>> MeetOverMpi(const MpiWorld& world,
                                                             absl::Duration patience,
                                                             absl::Duration silence) {
-  std::array<char, 4096> address{};
-  absl::StatusOr<std::unique_ptr<ControlChannel>> channel;
-  if (world.rank == 0) {
-    channel = ControlChannel::Listen(world.size, {silence});
-    if (channel.ok()) (*channel)->address().copy(address.data(), address.size() - 1);
+  if (world.rank != 0) {
+    return ControlChannel::Join(BroadcastSealed(world, ""), world.rank, patience, {silence});
   }
-  MPI_Bcast(address.data(), static_cast<int>(address.size()), MPI_BYTE, 0, MPI_COMM_WORLD);
-  return world.rank == 0 ? std::move(channel)
-                         : ControlChannel::Join(address.data(), world.rank, patience, {silence});
+  auto channel = ControlChannel::Listen(world.size, {silence});
+  BroadcastSealed(world, channel.ok() ? (*channel)->address() : "");
+  return channel;
 }
 
 }  // namespace starling

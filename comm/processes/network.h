@@ -1,5 +1,6 @@
 // How the processes of a run use the network. On a cluster they listen at ports that the system
-// picks and send in clear. Sites have fixed ports, and encrypt all traffic with ZeroMQ's CURVE.
+// picks, and send bulk data in clear. Sites have fixed ports, and encrypt all traffic with ZeroMQ's
+// CURVE.
 #ifndef COMM_PROCESSES_NETWORK_H_
 #define COMM_PROCESSES_NETWORK_H_
 
@@ -32,7 +33,7 @@ struct Network {
   // process is busy or stopped.
   absl::Duration silence = kElasticSilence;
 
-  // From NewSecret, and equal at all sites. If empty, traffic is not encrypted.
+  // From NewSecret, and equal at all sites. If empty, bulk data is not encrypted.
   std::string secret{};
 
   // By worker; empty on a cluster. Sites need a secret.

@@ -8,6 +8,8 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "glog/logging.h"
+#include "sodium.h"
 
 namespace starling {
 namespace {
@@ -29,22 +31,28 @@ std::string PublicKey(const std::string& secret) {
   return key;
 }
 
-// Returns the secret key of those who connect with `pass`.
-std::string ClientSecret(const Pass& pass) {
-  Key key = Decoded(pass.secret);
-  for (size_t i = 0; i < std::min(key.size(), pass.word.size()); ++i) key[i] ^= pass.word[i];
+std::string KeyInZ85(const Key& key) {
   char text[kKeyCharacters + 1] = "";
   zmq_z85_encode(text, key.data(), key.size());
   return text;
 }
 
-// The frames of a request are: version, its number, domain, address, identity, mechanism, and then
-// name and password, or the public key that the newcomer has proved to own.
-bool HasPass(const std::vector<std::string>& request, const Pass& pass) {
-  if (pass.secret.empty()) return request.size() == 8 && request[7] == pass.word;
-  const Key key = Decoded(PublicKey(ClientSecret(pass)));
-  return request.size() == 7 && request[5] == "CURVE" &&
-         request[6] == std::string(key.begin(), key.end());
+// Returns the secret key of those who listen for `pass`.
+std::string ListenerSecret(const Pass& pass) {
+  if (!pass.secret.empty()) return pass.secret;
+  CHECK_GE(sodium_init(), 0);
+  const std::string input = absl::StrCat("starling listener:", pass.word);
+  Key key{};
+  crypto_generichash(key.data(), key.size(), reinterpret_cast<const unsigned char*>(input.data()),
+                     input.size(), nullptr, 0);
+  return KeyInZ85(key);
+}
+
+// Returns the secret key of those who connect with `pass`.
+std::string ClientSecret(const Pass& pass) {
+  Key key = Decoded(ListenerSecret(pass));
+  for (size_t i = 0; i < std::min(key.size(), pass.word.size()); ++i) key[i] ^= pass.word[i];
+  return KeyInZ85(key);
 }
 
 }  // namespace
@@ -89,20 +97,26 @@ zmq::socket_t OpenDoor(zmq::context_t* context) {
 }
 
 void AnswerDoor(zmq::socket_t* door, const Pass& pass) {
+  const Key key = Decoded(PublicKey(ClientSecret(pass)));
+  // The newcomer has proved to own this public key.
+  AdmitIf(door,
+          [&](const std::string& shown) { return shown == std::string(key.begin(), key.end()); });
+}
+
+void AdmitIf(zmq::socket_t* door, const std::function<bool(const std::string&)>& admits) {
   std::vector<std::string> request;
   zmq::message_t frame;
   do {
     (void)door->recv(frame);
     request.push_back(frame.to_string());
   } while (frame.more());
-  const bool knows = HasPass(request, pass);
+  const bool knows = admits(request.back());
   const std::string answer[] = {request[0], request[1], knows ? "200" : "400", "", ""};
   for (const std::string& part : answer) door->send(zmq::buffer(part), zmq::send_flags::sndmore);
   door->send(zmq::message_t(), zmq::send_flags::none);
 }
 
 void AskForPass(zmq::socket_t* socket, const Pass& pass) {
-  if (pass.secret.empty()) return socket->set(zmq::sockopt::plain_server, 1);
   // With CURVE, ZeroMQ admits everybody while there is no door, unless it must enforce a domain.
   // zmq.h names that option only as a draft, and a library may lack it.
   constexpr int kEnforceDomain = 93, kYes = 1;
@@ -113,17 +127,12 @@ void AskForPass(zmq::socket_t* socket, const Pass& pass) {
   if (socket->get(zmq::sockopt::maxmsgsize) < 0)
     socket->set(zmq::sockopt::maxmsgsize, kLargestFrame);
   socket->set(zmq::sockopt::curve_server, true);
-  socket->set(zmq::sockopt::curve_secretkey, pass.secret);
+  socket->set(zmq::sockopt::curve_secretkey, ListenerSecret(pass));
 }
 
 void ShowPass(zmq::socket_t* socket, const Pass& pass) {
-  if (pass.secret.empty()) {
-    socket->set(zmq::sockopt::plain_username, "starling");
-    socket->set(zmq::sockopt::plain_password, pass.word);
-    return;
-  }
   const std::string own = ClientSecret(pass);
-  socket->set(zmq::sockopt::curve_serverkey, PublicKey(pass.secret));
+  socket->set(zmq::sockopt::curve_serverkey, PublicKey(ListenerSecret(pass)));
   socket->set(zmq::sockopt::curve_publickey, PublicKey(own));
   socket->set(zmq::sockopt::curve_secretkey, own);
 }

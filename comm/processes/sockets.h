@@ -2,16 +2,16 @@
 // run's word.
 //
 // A socket that listens needs a door: a second socket, at which ZeroMQ asks whether a newcomer may
-// come in. Without a secret (network.h) that is ZeroMQ's mechanism PLAIN
-// (https://rfc.zeromq.org/spec/27), and the word travels in clear, as everything else does. With
-// one it is CURVE (https://rfc.zeromq.org/spec/26): the listener's key is the secret, and a
-// newcomer's key is derived from the secret and the word. Each era has other words, so a process of
+// come in. The mechanism is CURVE (https://rfc.zeromq.org/spec/26), so neither the word nor the
+// secret (network.h) travels. The listener's key is the secret, or without one a hash of the word.
+// A newcomer's key is derived from that key and the word. Each era has other words, so a process of
 // an earlier era cannot get in, although it knows the ports.
 //
 // These functions throw zmq::error_t, for instance when no descriptors are left.
 #ifndef COMM_PROCESSES_SOCKETS_H_
 #define COMM_PROCESSES_SOCKETS_H_
 
+#include <functional>
 #include <string>
 
 #include "absl/time/time.h"
@@ -47,6 +47,10 @@ zmq::socket_t OpenDoor(zmq::context_t* context);
 // Answers whoever stands at the door, and lets in who has `pass`. Call this when `door` can be
 // read.
 void AnswerDoor(zmq::socket_t* door, const Pass& pass);
+
+// The same for any mechanism. `admits` gets the last of the newcomer's credentials
+// (https://rfc.zeromq.org/spec/27).
+void AdmitIf(zmq::socket_t* door, const std::function<bool(const std::string&)>& admits);
 
 // Has `socket` ask newcomers for the pass, or show it where it connects. Call this before.
 void AskForPass(zmq::socket_t* socket, const Pass& pass);

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "comm/processes/network.h"
+#include "comm/processes/wiretap.h"
 #include "gtest/gtest.h"
 
 namespace starling {
@@ -23,6 +24,30 @@ TEST(Sockets, WithoutADoorNobodyComesIn) {
   client.connect(server.get(zmq::sockopt::last_endpoint));
   EXPECT_EQ(ReadEvent(&events).kind, ZMQ_EVENT_DISCONNECTED);
   CloseWatched(&client, &events);
+}
+
+TEST(Sockets, NeitherTheWordNorAMessageCrossesTheNetworkInClear) {
+  const Pass pass{"the word of this run"};
+  const std::string text = "the word of the next listener";
+  zmq::context_t context;
+  zmq::socket_t door = OpenDoor(&context);
+  zmq::socket_t server = OpenReconnectingSocket(&context, zmq::socket_type::pull, kSiteSilence);
+  AskForPass(&server, pass);
+  server.bind("tcp://127.0.0.1:*");
+  Wiretap tap(server.get(zmq::sockopt::last_endpoint));
+  zmq::socket_t client = OpenReconnectingSocket(&context, zmq::socket_type::push, kSiteSilence);
+  ShowPass(&client, pass);
+  client.connect(tap.endpoint());
+  client.send(zmq::buffer(text), zmq::send_flags::none);
+  AnswerDoor(&door, pass);
+  zmq::message_t message;
+  ASSERT_TRUE(server.recv(message));
+  EXPECT_EQ(message.to_string(), text);
+
+  const std::string recorded = tap.Stop();
+  EXPECT_NE(recorded.find("CURVE"), std::string::npos);
+  EXPECT_EQ(recorded.find(pass.word), std::string::npos);
+  EXPECT_EQ(recorded.find(text), std::string::npos);
 }
 
 }  // namespace

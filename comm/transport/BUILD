@@ -15,11 +15,14 @@ starling_test(
     deps = [":flow_control"],
 )
 
+starling_library(name = "tickets", deps = ["//third_party/glog", "//third_party/sodium"])
+
 starling_library(
     name = "transport",
     visibility = ["//comm:__subpackages__"],
     deps = [
         ":flow_control",
+        ":tickets",
         "//comm:exchanging",
         "//comm:mailbox",
         "//comm:streams",
@@ -35,11 +38,13 @@ starling_test(
     name = "transport_test",
     tags = ["zeromq"],
     deps = [
+        ":tickets",
         ":transport",
         "//comm:exchanging",
         "//comm:mailbox",
         "//comm/processes:connection_watch",
         "//comm/processes:network",
+        "//comm/processes:wiretap",
         "//core:buffer",
         "//core:status",
         "//third_party/zeromq",

@@ -123,17 +123,22 @@ void TcpTransport::FixStripes(int stripes) {
 absl::StatusOr<std::string> TcpTransport::Listen(const std::string& host, const std::string& word,
                                                  int port) {
   pass_ = {word, network_.secret};
+  if (network_.secret.empty()) tickets_.emplace(word, worker_);
   wake_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
   try {
     door_ = OpenDoor(&context_);
     in_ = Open(&context_, zmq::socket_type::dealer, network_.silence);
-    AskForPass(&in_, pass_);
+    if (tickets_) {
+      in_.set(zmq::sockopt::plain_server, 1);  // A ticket takes the place of the password.
+    } else {
+      AskForPass(&in_, pass_);
+    }
     in_events_ = WatchSocket(&context_, &in_, ZMQ_EVENT_ACCEPTED | ZMQ_EVENT_DISCONNECTED);
     if (listener_ >= 0) in_.set(zmq::sockopt::use_fd, listener_);
     in_.bind(absl::StrCat("tcp://", host, ":", port));
     std::lock_guard<std::mutex> lock(out_mutex_);  // Another worker may end the run already.
     out_ = Open(&context_, zmq::socket_type::router, network_.silence);
-    ShowPass(&out_, pass_);
+    if (!tickets_) ShowPass(&out_, pass_);
     events_ = WatchSocket(&context_, &out_,
                           ZMQ_EVENT_CONNECTED | ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_CLOSED);
   } catch (const zmq::error_t& error) {
@@ -189,6 +194,10 @@ std::string TcpTransport::NameOf(int to, int stream) {
     const int patience = ZmqMilliseconds(*heartbeat_);
     out_.set(zmq::sockopt::heartbeat_ivl, stream == 0 ? std::max(1, patience / 4) : 0);
     out_.set(zmq::sockopt::heartbeat_timeout, patience);
+  }
+  if (tickets_) {
+    out_.set(zmq::sockopt::plain_username, "starling");
+    out_.set(zmq::sockopt::plain_password, tickets_->Issue(to));
   }
   out_.set(zmq::sockopt::connect_routing_id, name);
   out_.connect(addresses_[to]);
@@ -287,7 +296,7 @@ void TcpTransport::Loop() {
       if (suspect_ && now >= report_at_) lost_(*std::exchange(suspect_, std::nullopt));
     }
     if (zmq_poll(items, 5, ConnectionWatch::kInterval.count()) <= 0) continue;
-    if (items[0].revents != 0) AnswerDoor(&door_, pass_);
+    if (items[0].revents != 0) AnswerNewcomer();
     if (items[1].revents != 0) TakeMessage();
     if (items[2].revents != 0) OnOutEvent();
     if (items[4].revents != 0) OnInEvent();
@@ -299,6 +308,11 @@ void TcpTransport::Loop() {
       if (stop_) return;
     }
   }
+}
+
+void TcpTransport::AnswerNewcomer() {
+  if (!tickets_) return AnswerDoor(&door_, pass_);
+  AdmitIf(&door_, [this](const std::string& ticket) { return tickets_->Redeem(ticket); });
 }
 
 void TcpTransport::TakeMessage() {

@@ -6,7 +6,8 @@
 // paired exchange it may first wait for its receiver (flow_control.h).
 //
 // Both sockets need the pass that the run's workers share (sockets.h). Whoever lacks it gets no
-// message in.
+// message in. Without a secret the messages are not encrypted, and each connection shows a ticket
+// (tickets.h).
 //
 // An exchange is overdue only when no byte has moved for as long as its patience. The kernel's
 // counters tell that (connection_watch.h). A message of kProgressStream counts too, and is dropped.
@@ -36,6 +37,7 @@
 #include "comm/processes/network.h"
 #include "comm/processes/sockets.h"
 #include "comm/transport/flow_control.h"
+#include "comm/transport/tickets.h"
 #include "zmq.hpp"
 
 namespace starling {
@@ -124,6 +126,7 @@ class TcpTransport {
 
   // These are the thread's.
   void Loop();
+  void AnswerNewcomer();
   void TakeMessage();
   void OnReady(int worker, const MessageKey& key);
   void TakeBack();
@@ -141,6 +144,7 @@ class TcpTransport {
       std::chrono::steady_clock::time_point()};
   Mailbox mailbox_;
   Pass pass_;
+  std::optional<Tickets> tickets_;  // if the pass has no secret
   int listener_ = -1;
   bool has_fixed_stripes_ = false;
   std::optional<absl::Duration> heartbeat_;  // if it stands alone

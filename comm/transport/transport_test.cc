@@ -11,6 +11,8 @@
 #include "absl/time/time.h"
 #include "comm/processes/connection_watch.h"
 #include "comm/processes/network.h"
+#include "comm/processes/wiretap.h"
+#include "comm/transport/tickets.h"
 #include "core/buffer.h"
 #include "core/status.h"
 #include "gmock/gmock.h"
@@ -131,6 +133,33 @@ TEST_F(TransportTest, WhoDoesNotKnowTheWordGetsNothingIn) {
   const auto send = Begin(&zero_, 0, {{1, kKey, AsBuffer(absl::MakeSpan(out_)).Slice(0, 1)}}, {});
   EXPECT_THAT(receive->Wait().ToString(), HasSubstr("waited 200ms for worker 0 to send"));
   EXPECT_EQ(lost_.get_future().get(), 1);
+}
+
+TEST_F(TransportTest, TheWordDoesNotCrossTheNetwork) {
+  const std::string word = "the word of this run";
+  Wiretap tap(one_->Listen(kHost, word).value());
+  const std::vector<std::string> addresses = {zero_.Listen(kHost, word).value(), tap.endpoint()};
+  zero_.SetAddresses(addresses);
+  one_->SetAddresses(addresses);
+  const auto receive = Begin(one_.get(), 1, {}, {receive_});
+  const auto send = Begin(&zero_, 0, {send_}, {});
+  EXPECT_EQ(receive->Wait(), absl::OkStatus());
+  const std::string recorded = tap.Stop();
+  EXPECT_GT(recorded.size(), out_.size() * sizeof(float));
+  EXPECT_EQ(recorded.find(word), std::string::npos);
+}
+
+TEST(Tickets, EachAdmitsOnceAndOnlyAtItsReceiver) {
+  const Tickets sender("word", 0);
+  Tickets receiver("word", 1);
+  const std::string ticket = sender.Issue(1);
+  EXPECT_FALSE(Tickets("word", 2).Redeem(ticket));
+  EXPECT_FALSE(Tickets("another word", 1).Redeem(ticket));
+  EXPECT_FALSE(receiver.Redeem(""));
+  EXPECT_FALSE(receiver.Redeem(ticket.substr(0, ticket.size() - 1)));
+  EXPECT_TRUE(receiver.Redeem(ticket));
+  EXPECT_FALSE(receiver.Redeem(ticket));
+  EXPECT_TRUE(receiver.Redeem(sender.Issue(1)));
 }
 
 TEST_F(TransportTest, TellsWhichWorkerItCannotReachAnyMore) {
