@@ -62,6 +62,7 @@ embedded_package(
     ] + glob([
         "starling/_gpu/*.py",
         "starling/_plugins/*.py",
+        "starling/_stored/*.py",
     ]),
     engine = "//python/engine:without_chooser",
 )

@@ -56,14 +56,6 @@ DESCRIPTIONS = {
 Agreement = dict[Term, object]
 
 
-class Recipes(NamedTuple):
-    """The recipes of method="auto", as a site reports them (comm/live/notes.proto)."""
-
-    digests: dict[str, str]  # by name: the value of `term` with that recipe and this site's set=
-    adoptable: tuple[str, ...]  # those to which this site may change
-    term: str = Term.METHOD.value
-
-
 class Part(NamedTuple):
     """A piece of what a property covers, such as a tensor. A message names one that differs."""
 

@@ -18,13 +18,13 @@ from starling._doctor._small_training import (
 from starling._doctor._verdict import FAILED, OK, Verdict, count_unequal
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
+from starling._stored import _histories
 
 _EXACT_STEPS = 4
 _LOCAL_STEPS = 10
 _ROWS = 32
 # A fast link would never make auto change, so the check replays the history of a run that did.
 _HISTORY = {
-    "revision": 2,
     "choice": [
         {
             "at_step": 0,
@@ -67,7 +67,7 @@ def _train_with_ddp(device: torch.device) -> torch.Tensor:
 
 
 def _train_with_auto(device: torch.device, dtype: torch.dtype, offload: bool) -> _StagedRun:
-    settings = {"faults": _HISTORY, "mixing.timeout_seconds": TIMEOUT_SECONDS}
+    settings = {"faults": _histories.marked(_HISTORY), "mixing.timeout_seconds": TIMEOUT_SECONDS}
     model = DataParallel(_model(device, dtype), method="auto", set=settings, offload=offload)
     with contextlib.closing(model):
         train = training_loop(model, torch.optim.AdamW(model.parameters()), _ROWS)

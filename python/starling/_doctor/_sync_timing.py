@@ -129,6 +129,5 @@ def time_synchronization(
     return Synchronization(
         seconds=seconds * recipe_fragments() / _TIMED_FRAGMENTS,
         gpu_bytes=gpu_bytes,
-        revision=facts.revision,
         message_bytes=facts.message_bytes / (timed.rows * _WIDTH),
     )

@@ -32,7 +32,6 @@ class Synchronization(NamedTuple):
 
     seconds: float  # with the late correction
     gpu_bytes: int
-    revision: int  # of the recipe
     message_bytes: float  # for each parameter
 
 
@@ -59,7 +58,6 @@ def _as_measured_job(planned: PlannedJob, measured: Synchronization) -> Job:
     )
     recipe = LocalSteps(
         recipe_fragments(),
-        measured.revision,
         compression_ms=compression_ms_of(1e3 * measured.seconds, has_late_correction=True),
         exchange_mb=(sites - 1) * planned.parameters * measured.message_bytes / 1e6,
     )

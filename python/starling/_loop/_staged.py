@@ -28,6 +28,7 @@ from starling._loop.plan._facts import Facts
 from starling._loop.plan._options import Options
 from starling._loop.plan._stages import Method
 from starling._loop.profiling import _profile
+from starling._stored import _histories
 
 if TYPE_CHECKING:
     from torch.distributed import ProcessGroup
@@ -130,7 +131,7 @@ class _StagedTrainings(Trainings):
         if self._method is Method.PROCESSES:
             return history
         choices = self._stages.history(history.get(CHOICES))
-        return {**history, CHOICES: choices, **self._stages.revision_for_history()}
+        return _histories.marked({**history, CHOICES: choices})
 
     def _by_rank(self, by_worker: dict[int, float]) -> dict[int, float]:
         if self._method is not Method.NODES:

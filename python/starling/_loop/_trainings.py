@@ -17,12 +17,13 @@ from starling._loop._ddp_arguments import process_group_of
 from starling._loop._training import Training
 from starling._loop.engine._membership import StopRequest
 from starling._loop.model._optimizer_state import has_trained
-from starling._loop.plan._auto_request import CHOICES, RECIPE, REVISION_KEY, Policies
+from starling._loop.plan._auto_request import CHOICES, RECIPE, Policies
 from starling._loop.plan._facts import Facts
 from starling._loop.plan._run_length import check_total
 from starling._loop.profiling import _profile
 from starling._loop.stepping._join import Join
 from starling._loop.stepping._mode import StepMode
+from starling._stored import _histories
 
 if TYPE_CHECKING:
     from torch.distributed import ProcessGroup
@@ -216,7 +217,7 @@ class Trainings:
         if first.stepper.timetable is not None:
             history[CHOICES] = first.stepper.timetable.history()
         if history and first.session.plan.asked.method == RECIPE:
-            history[REVISION_KEY] = first.session.facts.revision
+            return _histories.marked(history)
         return history
 
     def contributions(self) -> dict[int, float]:

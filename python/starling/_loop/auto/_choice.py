@@ -58,16 +58,16 @@ class LocalSteps:
     """The costs of a recipe, as in cluster/interval_choice.h."""
 
     fragments: int
-    revision: int
     compression_ms: float = 0
     exchange_mb: float = 0
     delay: int = 0  # These two are 0 unless the script has set them.
     interval: int = 0
     turn_ms: float = 0
+    revision: int = 2
 
     @classmethod
     def of(cls, facts: Facts) -> "LocalSteps":
-        return cls(facts.fragments, facts.revision, delay=facts.delay)
+        return cls(facts.fragments, delay=facts.delay)
 
 
 class ModelSize(NamedTuple):

@@ -30,29 +30,27 @@ class TimingReport(NamedTuple):
 
 
 class ReportFormat(NamedTuple):
-    """Fits a report into the numbers that sites of version 0.6.0 exchange too.
+    """Fits a report into the numbers that a turn carries.
 
-    Only sites have a lead, and only one job a limit on the overlap, so these share a number. From
-    revision 2 on the wait takes that of the shortest step, which in a window is the mean.
+    Only sites have a lead, and only one job a limit on the overlap, so these share a number. The
+    wait takes that of the shortest step, which in a window is the mean.
     """
 
     at_site: bool
-    is_revised: bool
 
     def to_numbers(self, report: TimingReport) -> list[float]:
         shared = report.lead_ms if self.at_site else report.most_overlap_ms
-        step_ms, shortest_step_ms, *others = report.times
-        second = report.waiting_ms if self.is_revised else shortest_step_ms
-        return [report.evaluation_ms, shared, step_ms, second, *others]
+        step_ms, _, *others = report.times
+        return [report.evaluation_ms, shared, step_ms, report.waiting_ms, *others]
 
     def _parse(self, numbers: list[float]) -> TimingReport:
-        evaluation_ms, shared, step_ms, second, *others = numbers
+        evaluation_ms, shared, step_ms, waiting_ms, *others = numbers
         return TimingReport(
-            times=WorkerTimes(step_ms, step_ms if self.is_revised else second, *others),
+            times=WorkerTimes(step_ms, step_ms, *others),
             evaluation_ms=evaluation_ms,
             lead_ms=shared if self.at_site else 0,
             most_overlap_ms=math.inf if self.at_site else shared,
-            waiting_ms=second if self.is_revised else 0,
+            waiting_ms=waiting_ms,
         )
 
     def of_members(self, by_member: dict[int, list[float]]) -> dict[int, TimingReport]:

@@ -23,7 +23,6 @@ from starling._loop.engine._session import UNDEFINED_WEIGHTS, Session
 from starling._loop.engine._state_placement import StateSize, has_room_on_gpu
 from starling._loop.model import _hooks
 from starling._loop.model._buffers import BufferSync
-from starling._loop.plan._auto_request import REVISION_KEY
 from starling._loop.plan._options import Options
 from starling._loop.plan._stages import Method, Stage
 from starling._loop.replicas._buckets import BucketSizes
@@ -332,9 +331,6 @@ class AutoStages:
         steps = self.recipe_facts.every_steps
         first = {"at_step": 0, "every_steps": steps, "delay": steps, "trained_steps": []}
         return choices + self.current.with_choices(of_recipe or [{**first, "recipe": self._recipe}])
-
-    def revision_for_history(self) -> dict[str, int]:
-        return {REVISION_KEY: self.recipe_facts.revision}
 
     def close(self, wait: bool) -> None:
         self.replicas.set_group(None)

@@ -22,7 +22,6 @@ from starling._loop.auto._worker_times import WorkerTimes
 from starling._loop.engine._schedule import AutoSchedule, Choice
 from starling._loop.engine._session import Session
 from starling._loop.engine._timetable import Timetable
-from starling._loop.plan import _auto_request
 from starling._loop.plan._run_length import known_steps
 
 _MEASURED_STEPS = 8
@@ -55,19 +54,12 @@ class AutoTuner:
         return self._timetable.schedule
 
     @property
-    def _has_reports(self) -> bool:
-        """The earlier recipe's messages stay those of version 0.5.0, whose sites may take part."""
-        return self._session.plan.asked.method in _auto_request.REVISIONS
-
-    @property
     def _report_format(self) -> ReportFormat:
-        return ReportFormat(self._session.facts.is_elastic, self._session.facts.is_revised)
+        return ReportFormat(self._session.facts.is_elastic)
 
     @property
     def _adapts(self) -> bool:
-        return (
-            self._has_reports and self._session.plan.asked.adapts and not self._timetable.is_replay
-        )
+        return self._session.plan.asked.adapts and not self._timetable.is_replay
 
     def note_pause(self, evaluates: bool) -> None:
         self._window.note_pause(evaluates)
@@ -77,7 +69,7 @@ class AutoTuner:
         self._printer.count_step()
         mixes = self._session.engine.mixes()
         first = self._schedule.measures_from
-        if mixes and self._has_reports:
+        if mixes:
             self._attach_report(step)
         if first is None:
             yield
@@ -151,13 +143,11 @@ class AutoTuner:
             times = _review.times_in_one_job(reports)
         most_overlap_ms = min(one.most_overlap_ms for one in reports.values())
         job = self._describe_job(list(times.values()), most_overlap_ms)
-        doubts_link = False
-        if self._session.facts.is_revised:
-            job = _turn_costs.after_window(job, schedule)
-            # The others have also waited for the slowest worker's steady lag.
-            waiting_ms = min(one.waiting_ms for one in reports.values())
-            job = job.with_jitter_from(waiting_ms, _review.running_choice(job, schedule))
-            doubts_link = self._session.facts.is_elastic and _review.may_be_bursts(job, schedule)
+        job = _turn_costs.after_window(job, schedule)
+        # The others have also waited for the slowest worker's steady lag.
+        waiting_ms = min(one.waiting_ms for one in reports.values())
+        job = job.with_jitter_from(waiting_ms, _review.running_choice(job, schedule))
+        doubts_link = self._session.facts.is_elastic and _review.may_be_bursts(job, schedule)
         self._synchronizations.warn_if_costly(job)
         if result := _review.better_choice(job, schedule, doubts_link):
             self._change_to(step, job, result, times)
@@ -175,8 +165,7 @@ class AutoTuner:
         if len(times) < 2 or not all(one.step_ms > 0 for one in times.values()):
             return
         job = self._describe_job(list(times.values()), self._timer.gather_most_overlap_ms())
-        if self._session.facts.is_revised:
-            job = _turn_costs.after_probes(job, self._schedule)
+        job = _turn_costs.after_probes(job, self._schedule)
         self._change_to(step, job, job.choose(), times)
         self._synchronizations.warn_if_costly(job)
         self._restart_window()
@@ -217,7 +206,7 @@ class AutoTuner:
             latency_ms=latency_ms,
             ms_per_mb=(worst.exchange_ms - latency_ms) / max(worst.exchange_mb, 1e-6),
             model_mb=sum(tensor.numel() * tensor.element_size() for tensor in tensors) / 1e6,
-            run_steps=known_steps(int(worst.total_steps)),  # Earlier releases send any total.
+            run_steps=int(worst.total_steps),
             most_overlap_ms=most_overlap_ms,
         )
         recipe = dataclasses.replace(

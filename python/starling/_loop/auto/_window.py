@@ -162,7 +162,7 @@ class TimingWindow:
     def overhead_share(self) -> float:
         """Returns the share of the steps' time that the script would not need without Starling."""
         alone_seconds = self._sums.script.in_script - self._contention_seconds()
-        steps_seconds = self._sums.training_seconds - self._contention_of_turns()
+        steps_seconds = self._sums.training_seconds - self._contention_seconds()
         return 1 - alone_seconds / steps_seconds if 0 < alone_seconds < steps_seconds else 0
 
     def _contention_seconds(self) -> float:
@@ -174,10 +174,6 @@ class TimingWindow:
         if len(self._session.mesh.worker_ranks) > 1:
             return 0
         return min(self._sums.script.contention, self._sums.link.work_seconds)
-
-    def _contention_of_turns(self) -> float:
-        """Revision 1 leaves it in the steps, because it chooses as version 0.6.0 does."""
-        return self._contention_seconds() if self._session.facts.is_revised else 0
 
     def is_complete(self, interval: int) -> bool:
         return (
@@ -194,7 +190,7 @@ class TimingWindow:
         choice = schedule.regular
         turns = choice.turns(self._session.facts.fragments)
         intervals = self._sums.turns / turns
-        contention_ms = 1e3 * self._contention_of_turns()
+        contention_ms = 1e3 * self._contention_seconds()
         step_ms = 1e3 * self._step_seconds - contention_ms / self._sums.step_times.trained_steps
         # A busy machine stretches some turns, which a longer interval would not cure.
         turn_ends = itertools.pairwise(self._sums.work_at_turns)

@@ -112,15 +112,6 @@ def _check_model(session: Session, reconciler: StateReconciler, record: Record) 
             raise ConfigError(f"the state is that of another model: it has no such buffer {name}")
 
 
-def _adopt_method(stepper: Stepper, saved: str) -> None:
-    session = stepper.session
-    facts = session.facts
-    session.adopt_saved_method(saved)
-    if session.facts is not facts:
-        session.parameters.read()
-        stepper.restart()
-
-
 def _check_record(
     stepper: Stepper, reconciler: StateReconciler, record: Record
 ) -> LoadedWeights | None:
@@ -139,7 +130,7 @@ def _check_record(
         "workers differ, so each process saves and loads its own, or all load that of worker 0"
     )
     try:
-        _adopt_method(stepper, record["method"])
+        session.plan.engine_plan.check_same_method(record["method"])
         if of_other_shard or (of_other_worker and record["worker"] != 0):
             raise refusal
         if "tensors" in record:
@@ -260,9 +251,6 @@ def load(
     session.parameters.read()
     stepper.restart()
     entries = record.get("engine") or {"steps": torch.tensor([record["steps"]], device="cpu")}
-    if session.has_changed_recipe:
-        # A load into the state of the script's first recipe may leave that one's entries behind.
-        entries = {name: entries[name] for name in stepper.entries() if name in entries}
     with session.abort_on_error():
         is_exact = not inexact_reason and loaded is not None
         kept = entries if is_exact else _engine_state.portable(entries, session.facts)

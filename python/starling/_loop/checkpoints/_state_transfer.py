@@ -261,9 +261,6 @@ class StateTransfer:
         self._stepper.change_lanes(count, keeps_pending_step=False)
         self._check_for_lanes()
 
-    def change_recipe(self, recipe: str) -> None:
-        self._stepper.change_recipe(recipe)
-
     def _check_for_lanes(self) -> None:
         def check(value: Any) -> None:
             if is_sharded(value):

@@ -39,14 +39,17 @@ class AverageScreen:
         session = self._session
         facts = session.facts
         is_asked = (
-            self._stepper.screens or session.plan.asked.policies.screens_average or facts.is_revised
+            self._stepper.screens
+            or session.plan.asked.policies.screens_average
+            or facts.keeps_local_steps
         )
         applies = facts.has_outer_step and is_asked
         if not applies or session.options.legacy:
             return False
-        if not facts.is_elastic or facts.is_revised or facts.algorithm_number("spike_factor"):
+        screens_always = facts.keeps_local_steps or facts.algorithm_number("spike_factor")
+        if screens_always or not facts.is_elastic:
             return True
-        # A history counts collectives, so a release's run must not make more of them in mid-run.
+        # A history counts collectives, so a sound run makes none for this in mid-run.
         iteration = self._stepper.current_iteration
         if iteration is None or iteration.is_last:
             return True
@@ -152,10 +155,7 @@ class AverageScreen:
         is_spoiled = session.plan.worker in spoiled
         session.buffers.backup.repair(after_spike=is_spoiled)
         counted = sorted(rows.keys() - spoiled or rows)
-        if session.facts.is_revised:
-            self._aligned_average.average(counted)
-        else:
-            session.buffers.average(session.comm, counts=session.plan.worker in counted)
+        self._aligned_average.average(counted)
 
     def _tell(self, workers: set[int], what: str) -> None:
         session = self._session

@@ -193,7 +193,7 @@ class Averager:
         if stepper.timetable and iteration and iteration.may_have_absent_members:
             if not (request.accepts_outer_model or iteration.is_last or iteration.absent_members):
                 stepper.timetable.note_exact_average(iteration.step)
-        flags = AverageFlag.KNOWS_FLAGS
+        flags = AverageFlag(0)
         with stepper.session.abort_on_error():
             if self.screen.is_wanted():
                 flags |= AverageFlag.WANTS_SCREENING

@@ -72,13 +72,8 @@ class ElasticMembership(Membership, Communicator):
         self._never_idles = False
         self._origin = ""
         self._properties: list[Property] = []
-        self._describe_plan()
-
-    def _describe_plan(self) -> None:
-        self._method = self._plan.facts.method
         self._agreement = self._plan.agreement(among_sites=True)
         self._details = self._plan.details()
-        self._recipes = None if self._options.site is None else self._plan.recipes()
 
     def connect(self, plan: Plan) -> Communicator:
         return self
@@ -96,8 +91,6 @@ class ElasticMembership(Membership, Communicator):
     def open(self, exchange_layout: ExchangeLayout, lanes: Lanes | None) -> None:
         mesh = self._mesh
         plan = self._plan
-        if plan.facts.method != self._method:  # The recipe of "auto" has changed.
-            self._describe_plan()
         device = self._plan.parameters.device
         process_lane = LanePlan(
             mesh.rank_in_worker, mesh.rank_in_worker, plan.engine_plan, plan.facts, []
@@ -178,7 +171,7 @@ class ElasticMembership(Membership, Communicator):
                 for agreement in equivalents
             ],
             lanes=exchange_layout.count,
-            recipes=self._recipes,
+            recipes=None,
         )
 
     def set_total(self, total: int) -> None:
@@ -206,10 +199,7 @@ class ElasticMembership(Membership, Communicator):
             self._agent.set_properties(properties)
 
     def set_offer(self, offer: int) -> None:
-        """Announces with each average which further collectives this site can make after it.
-
-        A release without offers sends 0.
-        """
+        """Announces with each average which further collectives this site can make after it."""
         self._offer = offer
 
     @property
@@ -228,14 +218,9 @@ class ElasticMembership(Membership, Communicator):
                 return next_step
             except Error:
                 lanes = self._agent.lanes_of_run() if self._agent else None
-                recipe = self._agent.recipe_of_run() if self._agent else None
-                if (lanes is None and recipe is None) or transfer.is_downloading:
+                if lanes is None or transfer.is_downloading:
                     raise
-            if recipe is not None:
-                self.preemption.log(f"this site adopts the recipe {recipe}, which its run has")
-                transfer.change_recipe(recipe)
-            elif lanes is not None:
-                transfer.change_lanes(lanes)
+            transfer.change_lanes(lanes)
 
     @property
     def members(self) -> list[int]:

@@ -81,7 +81,6 @@ class Session:
         self._lanes: Lanes | None = None
         self._drain_reserve: DrainReserve | None = None
         self._gloo_failure: str | None = None  # None until gloo is probed
-        self.has_changed_recipe = False  # The lanes and the connections are still the other one's.
 
         def plan() -> Agreement:
             self.model, self.optimizer = prepare()
@@ -106,12 +105,6 @@ class Session:
         self.facts = plan.facts
         self.exchange_layout = ExchangeLayout(self.mesh, self.options, plan, lanes)
         self.next_lanes = self.exchange_layout.count  # applied in the first step after a resume
-
-    def adopt_saved_method(self, saved: str) -> None:
-        """As that of Plan. The engine must be restarted next, and the first step does the rest."""
-        if self.plan.adopt_saved_method(saved):
-            self._use_plan(self.plan, self.exchange_layout.count)
-            self.has_changed_recipe = True
 
     def resume_in(self, lanes: int) -> None:
         self.next_lanes = lanes
@@ -232,8 +225,7 @@ class Session:
         self._rejections = 0
         self._row_squares = None
         if self.optimizer is not None:
-            is_revised = self.facts.is_revised
-            self._row_squares = _row_squares.RowSquares(self.optimizer, self.parameters, is_revised)
+            self._row_squares = _row_squares.RowSquares(self.optimizer, self.parameters)
         stay_local = self.options.legacy or not self.options.broadcast_buffers
         self._buffer_weights = [] if stay_local else engine.buffer_weights()
 
@@ -243,7 +235,6 @@ class Session:
         self.membership.close_for_new_lanes()
         self._close_lanes(wait=True)
         self._use_plan(self.plan, lanes)
-        self.has_changed_recipe = False
         self._open()
         self.restart()
 

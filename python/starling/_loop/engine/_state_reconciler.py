@@ -211,7 +211,7 @@ class StateReconciler:
         lanes = session.next_lanes
         if session.facts.is_elastic and len(session.mesh.peer_groups) > 1:
             lanes = session.mesh.gather(lambda: session.next_lanes)[0]
-        if lanes != session.exchange_layout.count or session.has_changed_recipe:
+        if lanes != session.exchange_layout.count:
             stepper.change_lanes(lanes, keeps_pending_step=lanes == session.next_lanes)
         rows = stepper.checked_barrier(
             Call.FIRST_STEP,

@@ -57,12 +57,11 @@ class Iteration(NamedTuple):
 
 
 class AverageFlag(enum.IntFlag):
-    """What a worker says before an average. A site of version 0.5.0 sets none."""
+    """What a worker says before an average."""
 
-    KNOWS_FLAGS = 1
-    WANTS_SCREENING = 2
-    HAS_SEEN_OUTER_MODEL = 4
-    HAS_KEPT_AVERAGE = 8
+    WANTS_SCREENING = enum.auto()
+    HAS_SEEN_OUTER_MODEL = enum.auto()
+    HAS_KEPT_AVERAGE = enum.auto()
 
 
 class AverageTerms(NamedTuple):
@@ -330,11 +329,7 @@ class Stepper:
         self._complete_exchanges(reports)
         all_flags = [AverageFlag(report.numbers[3]) for report in reports]
         of_all = functools.reduce(operator.and_, all_flags)
-        of_any = (
-            functools.reduce(operator.or_, all_flags)
-            if AverageFlag.KNOWS_FLAGS in of_all
-            else of_all
-        )
+        of_any = functools.reduce(operator.or_, all_flags)
         return AverageTerms(
             are_equal=all(report.numbers[1] and report.steps == self.steps for report in reports),
             may_compress=all(report.numbers[2] for report in reports),
@@ -399,18 +394,6 @@ class Stepper:
         session.restart_in(count)
         kept = entries if keeps_pending_step else _engine_state.without_pending_step(entries)
         _engine_state.restore(session.engine, kept, whole=True)
-
-    def change_recipe(self, recipe: str) -> None:
-        """Starts another recipe of method="auto" from the weights. All processes call it."""
-        session = self.session
-        entries = self.entries()
-        counters = on_host({name: entries[name] for name in _engine_state.COUNTERS}, copy=True)
-        del entries  # They would keep the old engine's memory beside the new one's.
-        session.plan.adopt_recipe(recipe)
-        session.restart_in(session.exchange_layout.count)
-        _engine_state.restore(session.engine, counters, whole=False)
-        if self.timetable is not None:
-            self.timetable.restore(None, self.steps, has_own_progress=False)
 
     def restart(self, plan: _loop_plan.Plan | None = None) -> None:
         """Drops a step that has begun, and replaces the engine by one that has made none."""

@@ -100,11 +100,7 @@ class Timetable:
             self._trained_steps = self.trained_before(step) - earlier
 
     def history(self) -> list[dict[str, object]]:
-        choices = self.schedule.history()
-        recipe = self._session.plan.asked.method
-        if recipe == _auto_request.EARLIER_RECIPE:
-            return choices
-        return [{**choice, _auto_request.RECIPE_KEY: recipe} for choice in choices]
+        return [{**choice, "recipe": _auto_request.RECIPE} for choice in self.schedule.history()]
 
     def trained_before(self, step: int) -> int:
         return self.schedule.trained_before(self._worker, step)

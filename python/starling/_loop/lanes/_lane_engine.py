@@ -132,8 +132,7 @@ class LaneEngine:
     def _row_measure(self) -> MeasureRows:
         parameters = self._plan.parameters
         if self._optimizer is not None:
-            is_revised = self._plan.facts.is_revised
-            return _row_squares.RowSquares(self._optimizer, parameters, is_revised).of_rows
+            return _row_squares.RowSquares(self._optimizer, parameters).of_rows
         squares = torch.tensor(self._local_engine.row_squares(), device=parameters.device)
         counts = [_row_squares.count_rows(local(parameter)) for parameter in parameters.params]
         parts = zip(parameters.params, squares.split(counts), strict=True)

@@ -42,7 +42,6 @@ class _ProcessStatus(NamedTuple):
     site: _SiteStatus
     stops_all: bool
     lanes_of_run: int | None
-    recipe_of_run: str | None
 
 
 class _LaneStart(NamedTuple):
@@ -79,7 +78,6 @@ class LaneMembers(LaneObserver):
         self._has_pushed_state = False
         self._stops_all = False
         self._lanes_of_run: int | None = None
-        self._recipe_of_run: str | None = None
         lanes.connect(members)
         lanes.executor.observe(self)
 
@@ -174,12 +172,11 @@ class LaneMembers(LaneObserver):
                 sites_that_never_idle=self.sites_that_never_idle(),
                 exchange_seconds=self.exchange_seconds(),
             )
-        return _ProcessStatus(site, self._stops_all, self.lanes_of_run(), self.recipe_of_run())
+        return _ProcessStatus(site, self._stops_all, self.lanes_of_run())
 
     def receive_status(self, statuses: list[_ProcessStatus]) -> None:
         self._received = statuses[0].site
         self._lanes_of_run = _first_known(status.lanes_of_run for status in statuses)
-        self._recipe_of_run = _first_known(status.recipe_of_run for status in statuses)
         if any(status.stops_all for status in statuses):
             self.stop_all()
 
@@ -193,10 +190,6 @@ class LaneMembers(LaneObserver):
     def lanes_of_run(self) -> int | None:
         counts = [agent.lanes_of_run() for agent in self._agents]
         return _first_known([*counts, self._lanes_of_run])
-
-    def recipe_of_run(self) -> str | None:
-        recipes = [agent.recipe_of_run() for agent in self._agents]
-        return _first_known([*recipes, self._recipe_of_run])
 
     def set_origin(self, text: str) -> bool:
         self._received.origin = text

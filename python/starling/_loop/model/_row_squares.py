@@ -126,12 +126,9 @@ def _first_moments(state: Mapping[str, Any], parameter: torch.Tensor) -> Iterato
 class RowSquares:
     """Reads the row squares of the parameters that this process holds."""
 
-    def __init__(
-        self, optimizer: torch.optim.Optimizer, parameters: Parameters, is_revised: bool = False
-    ) -> None:
+    def __init__(self, optimizer: torch.optim.Optimizer, parameters: Parameters) -> None:
         self._optimizer = optimizer
         self._parameters = parameters
-        self._is_revised = is_revised
         self._rows_of_turns: dict[range, list[tuple[torch.Tensor, range]]] = {}
 
     def _unknown(self, rows: range) -> _Moments:
@@ -141,7 +138,7 @@ class RowSquares:
     def _moments(self, parameter: torch.Tensor, rows: range) -> _Moments:
         _, number = self._parameters.of_worker[parameter]
         group = self._optimizer.param_groups[number]
-        if self._is_revised and _optimizer_kinds.chooses_own_rate(group):
+        if _optimizer_kinds.chooses_own_rate(group):
             return self._unknown(rows)  # Its moments hold that rate, which differs between workers.
         state = self._optimizer.state.get(parameter)
         if not isinstance(state, Mapping):

@@ -1,6 +1,5 @@
 """Translates method="auto" and its overrides into a request that the engine can plan."""
 
-import os
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple, cast
 
@@ -9,35 +8,18 @@ from starling._errors import ConfigError
 from starling._loop.plan import _stages
 from starling._loop.plan._options import Options
 from starling._loop.plan._stages import Stage
+from starling._stored import _histories
 
 RECIPE = "methods/slow_link"
-FIRST_REVISION = "methods/slow_link_v1"  # what version 0.6.0 means by RECIPE
-EARLIER_RECIPE = "methods/low_bandwidth"  # that of version 0.5.0
-REVISIONS = RECIPE, FIRST_REVISION
-RECIPES = *REVISIONS, EARLIER_RECIPE
+_WITH_SHORT_MEMORY = RECIPE, "methods/low_bandwidth"  # Their error feedback decays.
 INTERVAL = "mixing.every_steps"
 CHOICES = "choice"  # their key in a history, beside the changes of members
-REVISION_KEY = "revision"  # in a history of RECIPE, unless that was made for FIRST_REVISION
-RECIPE_KEY = "recipe"  # in `set`, and in a choice that was not made for EARLIER_RECIPE
 EXACT_AVERAGE_KEY = "exact_average"  # in `set`
 ADAPT_KEY = "adapt"  # in `set`
 BUCKET_MB = "train.bucket_mb"
 
 # Overrides that mean something under all-reduce too. Any other one asks for the recipe.
 _OF_ANY_STAGE = {BUCKET_MB, "mixing.timeout_seconds", "seed", "workers_per_node"}
-
-# Overrides that tune the rule of EARLIER_RECIPE, or that fragments cannot follow.
-_NEED_EARLIER_RECIPE = {
-    "algorithm",
-    "algorithm.name",
-    "algorithm.config",
-    "algorithm.config.nesterov",
-    "algorithm.config.outer_lr",
-    "algorithm.config.outer_momentum",
-    "algorithm.config.own_share",
-    "algorithm.config.progress_scale",
-    "train.sync_seconds",
-}
 
 
 class Policies(NamedTuple):
@@ -70,7 +52,6 @@ class MethodRequest(NamedTuple):
     policies: Policies = Policies()
     sets_interval: bool = False
     recorded_choices: object = None  # of a history that is replayed
-    adoptable: tuple[str, ...] = ()  # the recipes that a checkpoint or other sites may impose
     adapts: bool = True
     may_begin_exact: bool = False  # Neither `set` nor its history asks for the recipe.
     recorded_stages: list[Stage] | None = None
@@ -82,14 +63,11 @@ class MethodRequest(NamedTuple):
 
     @property
     def compresses_average(self) -> bool:
-        return self.policies.compresses_average and self.method in REVISIONS
+        return self.policies.compresses_average
 
     @property
     def leaves_memory_to_recipe(self) -> bool:
-        return self.method in RECIPES and "mixing.memory" not in _paths(self.overrides)
-
-    def with_recipe(self, recipe: str) -> "MethodRequest":
-        return MethodRequest(recipe, *self[1:])
+        return self.method in _WITH_SHORT_MEMORY and "mixing.memory" not in _paths(self.overrides)
 
 
 def _nested_paths(overrides: object) -> Iterator[str]:
@@ -117,11 +95,6 @@ def _flattened(overrides: object) -> dict[str, Any]:
     return found
 
 
-def _recipe_of_history(choices: object) -> object:
-    first = choices[0] if isinstance(choices, list | tuple) and choices else None
-    return first.get(RECIPE_KEY, EARLIER_RECIPE) if isinstance(first, Mapping) else None
-
-
 def _pop_flag(overrides: dict[str, object], key: str, default: bool) -> bool:
     value = overrides.pop(key, default)
     if not isinstance(value, bool):
@@ -129,82 +102,47 @@ def _pop_flag(overrides: dict[str, object], key: str, default: bool) -> bool:
     return value
 
 
-def _revision_of(history: object) -> str:
-    is_unmarked = isinstance(history, Mapping) and history and REVISION_KEY not in history
-    return FIRST_REVISION if is_unmarked else RECIPE
-
-
-def _pop_history(overrides: dict[str, object], own_keys: set[str]) -> Mapping[str, object]:
-    """Returns the history that is replayed, of which `overrides` keeps the engine's part."""
-    history = overrides.get("faults")
-    if not isinstance(history, Mapping):
-        return {}
-    overrides["faults"] = {key: value for key, value in history.items() if key not in own_keys}
-    return history
-
-
-def _check_recipe(recipe: object, method: str, allowed: tuple[str, ...]) -> str:
-    if isinstance(recipe, str) and recipe in allowed:
-        return recipe
-    names = " or ".join(f'"{name}"' for name in allowed)
-    raise ConfigError(f'the recipe of method="{method}" is {names}, not {recipe!r}')
+def _pop_choices(overrides: dict[str, object]) -> object:
+    """Returns the choices of a history to replay, of which `overrides` keeps the engine's part."""
+    given = overrides.get("faults")
+    if not isinstance(given, Mapping):
+        return None
+    history = _histories.unmarked(given)
+    overrides["faults"] = history
+    return history.pop(CHOICES, None)
 
 
 def _resolve_named(given: _config.Overrides | None) -> MethodRequest:
-    """A script that names RECIPE may continue or replay a run of an earlier revision."""
-    if not isinstance(given, Mapping):
-        return MethodRequest(RECIPE, given, adoptable=REVISIONS)
-    overrides = dict(given)
-    history = _pop_history(overrides, {REVISION_KEY})
-    recipe = _check_recipe(overrides.pop(RECIPE_KEY, RECIPE), RECIPE, REVISIONS)
-    if recipe != RECIPE:
-        return MethodRequest(recipe, overrides)
-    return MethodRequest(_revision_of(history), overrides, adoptable=REVISIONS)
+    if isinstance(given, Mapping) and isinstance(history := given.get("faults"), Mapping):
+        return MethodRequest(RECIPE, {**given, "faults": _histories.unmarked(history)})
+    return MethodRequest(RECIPE, given)
 
 
 def _resolve_auto(given: _config.Overrides | None) -> MethodRequest:
     if not isinstance(given, Mapping):
-        return MethodRequest(
-            RECIPE, given, _policies_of_auto(), adoptable=RECIPES, may_begin_exact=not given
-        )
+        return MethodRequest(RECIPE, given, _policies_of_auto(), may_begin_exact=not given)
     overrides = dict(given)
-    recipe = overrides.pop(RECIPE_KEY, None)
     is_exact = _pop_flag(overrides, EXACT_AVERAGE_KEY, False)
     adapts = _pop_flag(overrides, ADAPT_KEY, True)
-    history = _pop_history(overrides, {CHOICES, REVISION_KEY})
-    choices = history.get(CHOICES)
+    choices = _pop_choices(overrides)
     stages = None
     if _stages.has_stages(choices):
         stages = _stages.stages_in(cast(list[object], choices))
         choices = _stages.choices_of_recipe(cast(list[object], choices))
-    names_recipe = recipe is not None or not _flattened(overrides).keys() <= _OF_ANY_STAGE
-    may_begin_exact = stages is not None or not (names_recipe or choices)
-    if stages is not None and names_recipe:
+    tunes_recipe = not _flattened(overrides).keys() <= _OF_ANY_STAGE
+    if stages is not None and tunes_recipe:
         raise ConfigError(
-            "this history begins with all-reduce, so set= can name neither a recipe nor its fields"
+            "this history begins with all-reduce, so set= can name no fields of the recipe"
         )
-    if recipe is None:
-        recipe = _recipe_of_history(choices)
-    paths = _paths(overrides)
-    adoptable: tuple[str, ...] = REVISIONS if recipe == RECIPE else ()
-    if recipe is None:
-        adoptable = RECIPES
-        recipe = EARLIER_RECIPE if paths & _NEED_EARLIER_RECIPE else RECIPE
-    name = _check_recipe(recipe, "auto", RECIPES)
-    if name == RECIPE:
-        name = _revision_of(history)
-    sets_interval = INTERVAL in paths
-    policies = _policies_of_auto(compresses_average=not is_exact)
     return MethodRequest(
-        name,
+        RECIPE,
         overrides,
-        policies,
-        sets_interval,
-        choices,
-        adoptable,
-        adapts,
-        may_begin_exact,
-        stages,
+        _policies_of_auto(compresses_average=not is_exact),
+        sets_interval=INTERVAL in _paths(overrides),
+        recorded_choices=choices,
+        adapts=adapts,
+        may_begin_exact=stages is not None or not (tunes_recipe or choices),
+        recorded_stages=stages,
     )
 
 
@@ -213,7 +151,6 @@ def resolve(options: Options) -> MethodRequest:
     if options.is_exact_stage:
         given = _flattened(options.overrides)
         return MethodRequest(_stages.ALL_REDUCE, {k: given[k] for k in given if k in _OF_ANY_STAGE})
-    # A config file of such a name stays what it was in releases.
-    if method not in ("auto", RECIPE) or os.path.isfile(str(method)):
+    if method not in ("auto", RECIPE):
         return MethodRequest(method, options.overrides)
     return (_resolve_auto if method == "auto" else _resolve_named)(options.overrides)

@@ -79,15 +79,6 @@ class Facts:
     def has_bfloat16_state(self) -> bool:
         return self._algorithm_flag("bfloat16_state")
 
-    @property
-    def revision(self) -> int:
-        return int(self.algorithm_number("revision")) or 1
-
-    @functools.cached_property
-    def is_revised(self) -> bool:
-        """Whether the algorithm is overlapped_diloco in its revision 2."""
-        return self.keeps_local_steps and self.revision >= 2
-
     @functools.cached_property
     def rejects_outliers(self) -> bool:
         limits = map(self.algorithm_number, ("reject_above", "spike_factor"))

@@ -1,6 +1,5 @@
 """Validates a script's options, model and optimizer, and builds the engine's plan from them."""
 
-import contextlib
 import dataclasses
 import hashlib
 import os
@@ -11,7 +10,7 @@ import torch
 import torch.distributed as dist
 
 from starling import _config, _engine
-from starling._comm._terms import Agreement, Recipes, Term
+from starling._comm._terms import Agreement, Term
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import ConfigError
 from starling._gpu import _device
@@ -64,14 +63,6 @@ def _text_without_optimizer(method: _config.Config) -> str | None:
     return _config.text({name: value for name, value in method.items() if name != "optimizer"})
 
 
-def _has_method(plan: _engine.LoopPlan, saved: str) -> bool:
-    try:
-        plan.check_same_method(saved)
-    except ConfigError:
-        return False
-    return True
-
-
 def _worker_and_site_count(mesh: WorkerMesh, options: Options) -> tuple[int, int]:
     """Returns this worker's rank, and how many sites its folder lists."""
     if not isinstance(options.run_name, str | None):
@@ -91,7 +82,7 @@ class Plan:
     """The validated setup of a method in one process: parameters, inner optimizer, engine plan.
 
     Constructing it checks everything and changes nothing. `also` names frozen parameters to mix,
-    and `asked` is an earlier plan's method, which a checkpoint or other sites may have changed.
+    and `asked` is an earlier plan's method.
     """
 
     def __init__(
@@ -221,65 +212,6 @@ class Plan:
         """Whether method="auto" decides between the host and the GPU."""
         is_open = self.asked.policies.places_outer_state and self._options.offload is None
         return is_open and self.may_move_state
-
-    def adopt_saved_method(self, saved: str) -> bool:
-        """Raises unless state of the method `saved` fits, and returns whether the plan has changed.
-
-        A run keeps the recipe with which it began, if the script leaves that open.
-        """
-        try:
-            self.engine_plan.check_same_method(saved)
-        except ConfigError:
-            if self._adopt_single_node(saved):
-                return True
-            plans = self._plans_by_recipe(self.asked.adoptable)
-            fitting = [recipe for recipe, plan in plans.items() if _has_method(plan, saved)]
-            if not fitting:
-                raise
-            self.adopt_recipe(fitting[0])
-            return True
-        return False
-
-    def _adopt_single_node(self, saved: str) -> bool:
-        """Without LOCAL_WORLD_SIZE, as under srun, version 0.6.0 counts all nodes as one."""
-        if self._mesh.are_nodes_declared:
-            return False
-        request: _engine.PlanRequest = {**self._request, "workers_per_node": self._mesh.workers}
-        try:
-            _engine.LoopPlan(**request).check_same_method(saved)
-        except ConfigError:
-            return False
-        self._request = request
-        self._plan_in_engine()
-        return True
-
-    def adopt_recipe(self, recipe: str) -> None:
-        self.asked = self.asked.with_recipe(recipe)
-        self._request["file_or_recipe"] = recipe
-        self._plan_in_engine()
-
-    def _plans_by_recipe(self, recipes: Sequence[str]) -> dict[str, _engine.LoopPlan]:
-        """Leaves out the recipes that the script's set= does not fit."""
-        plans = {}
-        for recipe in recipes:
-            request: _engine.PlanRequest = {
-                **self._request,
-                "file_or_recipe": recipe,
-                "rehearse": False,
-            }
-            with contextlib.suppress(ConfigError):
-                plans[recipe] = _engine.LoopPlan(**request)
-        return plans
-
-    def recipes(self) -> Recipes | None:
-        """Returns what lets other sites tell this one which recipe they run."""
-        asked = self.asked
-        known = _auto_request.RECIPES if asked.policies.chooses_timetable else asked.adoptable
-        if not known:
-            return None
-        plans = self._plans_by_recipe(known).items()
-        digests = {recipe: self._digest_of_method(Facts.of(plan)) for recipe, plan in plans}
-        return Recipes(digests, asked.adoptable)
 
     def _choose_in_place_class(self) -> type[InPlaceParameters] | None:
         """Returns a class that avoids copying the parameters, if any. It may replan for that."""
@@ -481,8 +413,9 @@ class Plan:
         """Whether workers must exchange weights in order to agree, unless all or none have SGD."""
         return self.facts.scales_inner_lr or self.facts.weighs_rows
 
-    def _digest_of_method(self, facts: Facts) -> str:
-        method: tuple[object, ...] = facts.method, facts.clip_norm
+    def _digest_of_method(self) -> str:
+        facts = self.facts
+        method = facts.method, facts.clip_norm
         if facts.tunes_interval:
             return digest((method, "auto", self.asked.sets_interval))
         return digest(method)
@@ -498,7 +431,7 @@ class Plan:
         return {
             Term.TRAINED: digest(trained),
             Term.FROZEN: digest(others),
-            Term.METHOD: self._digest_of_method(facts),
+            Term.METHOD: self._digest_of_method(),
             Term.BUCKETS: digest(list(facts.bucket_ends)),
             Term.IN_BACKWARD: bool(options.in_backward),
             Term.DETERMINISTIC: bool(options.deterministic),

@@ -1,0 +1,22 @@
+"""Tells the histories of today's methods/slow_link from those of its earlier rules."""
+
+from collections.abc import Mapping
+
+from starling import _warnings
+
+_KEY = "revision"
+_REVISION = 2
+
+
+def marked(history: Mapping[str, object]) -> dict[str, object]:
+    return {**history, _KEY: _REVISION}
+
+
+def unmarked(history: Mapping[str, object]) -> dict[str, object]:
+    """Undoes `marked`, and warns of a history that an earlier rule has made."""
+    if history and history.get(_KEY) != _REVISION:
+        _warnings.warn(
+            "the rule of methods/slow_link has changed since this history was recorded. The replay "
+            "follows its members and its timetable, but does not repeat its bits"
+        )
+    return {key: value for key, value in history.items() if key != _KEY}
