@@ -11,9 +11,25 @@ starling_library(
 )
 
 starling_library(
+    name = "optimizer_choice",
+    deps = [
+        "//core:plugin_table",
+        "//core:status",
+        "//core/config:resolve",
+        "//core/config:text",
+        "//experiments/plan:check_experiment",
+        "//experiments/plan:experiment_cc_proto",
+        "//experiments/plan/identity",
+        "//optim:algorithm",
+        "//third_party/protobuf",
+    ],
+)
+
+starling_library(
     name = "method",
     deps = [
         ":flat_fields",
+        ":optimizer_choice",
         "//comm:backend_facts",
         "//core:buffer",
         "//core:status",

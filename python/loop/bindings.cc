@@ -127,6 +127,8 @@ std::shared_ptr<LoopPlan> MakePlan(const py::kwargs& given) {
   for (const auto& [lr, weight_decay] : given["groups"].cast<std::vector<Group>>()) {
     request.groups.push_back({lr, weight_decay});
   }
+  method.groups_have_rates = std::all_of(request.groups.begin(), request.groups.end(),
+                                         [](const auto& group) { return group.lr.has_value(); });
   if (method.on_gpu) RaiseIfError(UseTorchDevice({Allocate, AllocatePageLocked, Free, Run}));
   std::shared_ptr<LoopPlan> plan;
   InEngine([&]() -> absl::Status {

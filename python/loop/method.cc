@@ -22,6 +22,7 @@
 #include "experiments/plan/resolve_experiment.h"
 #include "experiments/recipes/recipes.h"
 #include "python/loop/flat_fields.h"
+#include "python/loop/optimizer_choice.h"
 
 namespace starling {
 namespace {
@@ -135,6 +136,7 @@ absl::Status Load(const MethodRequest& request, LoopMethod* method) {
     const auto recipe = std::find_if(Recipes().begin(), Recipes().end(),
                                      [&](const Recipe& one) { return one.name == name; });
     RETURN_IF_ERROR(Parse(recipe->text, absl::StrCat("recipe ", name), request, method));
+    RETURN_IF_ERROR(DropDemonstrationOptimizer(name, &method->config));
   } else {
     const std::string path = UserPath(name);
     const absl::StatusOr<std::string> text = ReadFile(path);
@@ -163,6 +165,16 @@ absl::Status ApplySets(const MethodRequest& request, LoopMethod* method) {
     method->locations.Record(path, absl::StrCat("set ", assignment));
   }
   return absl::OkStatus();
+}
+
+// Whether the optimizer, if there is one, is named by a recipe and not by the script.
+bool IsOptimizerOfRecipe(const MethodRequest& request) {
+  const auto names_optimizer = [](const std::string& assignment) {
+    return absl::StartsWith(assignment, "optimizer=") ||
+           absl::StartsWith(assignment, "optimizer.name=");
+  };
+  return !request.text && IsRecipe(request.file_or_recipe) &&
+         std::none_of(request.set.begin(), request.set.end(), names_optimizer);
 }
 
 // Returns the settings that need more control over the loop than an optimizer has.
@@ -287,6 +299,7 @@ absl::StatusOr<LoopMethod> ReadMethod(const MethodRequest& request) {
   LoopMethod method;
   RETURN_IF_ERROR(Load(request, &method));
   RETURN_IF_ERROR(ApplySets(request, &method));
+  if (IsOptimizerOfRecipe(request)) RETURN_IF_ERROR(DecoupleWeightDecay(&method.config));
   RETURN_IF_ERROR(CheckFitsALoop(method));
   RETURN_IF_ERROR(TakeMemberSettings(request, &method));
   Experiment& config = method.config;
@@ -305,7 +318,11 @@ absl::StatusOr<LoopMethod> ReadMethod(const MethodRequest& request) {
   config.mutable_train()->set_dtype(request.dtype == DType::kF64 ? Train::F64 : Train::F32);
   config.mutable_train()->set_max_steps(kEndless);
   config.mutable_train()->set_local_batch_size(1);
+  const Experiment as_given = config;
   RETURN_IF_ERROR(ResolveMethod(method.locations, &config, &method.notes));
+  if (!request.has_inner) {
+    RETURN_IF_ERROR(CheckOptimizerIsChosen(as_given, request.groups_have_rates));
+  }
   return method;
 }
 
@@ -340,6 +357,11 @@ absl::Status CheckSameMethod(absl::string_view saved, const Experiment& config,
   Experiment before;
   RETURN_IF_ERROR(ParseText(saved, "the saved method", &before));
   Resolve(&before);  // A later release may have more fields.
+  // As with torch's Adam and AdamW, the moments do not depend on the form of the weight decay.
+  if (absl::StrCat(before.optimizer().name(), "w") == config.optimizer().name()) {
+    RETURN_IF_ERROR(DecoupleWeightDecay(&before));
+  }
+  before.set_workers_per_node(config.workers_per_node());  // The next job may have other nodes.
   std::vector<std::string> changes;
   for (const ConfigDifference& change :
        Differences(WhatStateDependsOn(before), WhatStateDependsOn(config))) {

@@ -28,7 +28,8 @@ struct MethodRequest {
   DType dtype = DType::kF32;
   double script_timeout_seconds = 0;  // the default time limit, if it is longer than Starling's
   bool on_gpu = false;
-  bool has_inner = false;  // a torch optimizer takes the place of the config's
+  bool has_inner = false;          // a torch optimizer takes the place of the config's
+  bool groups_have_rates = false;  // each of the script's parameter groups has a learning rate
 
   // If the processes are one site: how many sites its folder lists. `workers` is then not used.
   int sites = 0;
@@ -57,7 +58,8 @@ struct LoopMethod {
 
 // A file or recipe describes a whole run, and what it says about model, data, schedule, processes
 // and records is left out. In a dict or in `set` these fields are errors. So is, anywhere, a field
-// that changes the method and that a loop cannot honour.
+// that changes the method and that a loop cannot honour. Without a torch optimizer, the script must
+// have chosen one of ours (optimizer_choice.h).
 absl::StatusOr<LoopMethod> ReadMethod(const MethodRequest& request);
 
 // Returns the fields of a resolved config on which the meaning of saved state depends.

@@ -4,6 +4,7 @@ import ast
 import contextlib
 import itertools
 import json
+import re
 import time
 from collections.abc import Callable, Mapping
 from typing import Any, TypedDict
@@ -149,6 +150,12 @@ def _check_record(
     return loaded
 
 
+def _workers_per_node(method: str) -> int:
+    """Returns 0 for a method without a topology, to which the nodes do not matter."""
+    found = re.search(r"^workers_per_node: (\d+)", method, re.MULTILINE)
+    return int(found[1]) if found else 0
+
+
 def _inexact_reason(stepper: Stepper, record: Record) -> str:
     """Returns what a resume from `record` loses, in words."""
     session = stepper.session
@@ -163,6 +170,9 @@ def _inexact_reason(stepper: Stepper, record: Record) -> str:
             "resume needs the same shards, saved by every process, as by "
             "torch.distributed.checkpoint without full_state_dict"
         )
+    kept = _engine_state.portable(entries, session.facts)
+    others = _engine_state.tensors_except(entries, [*kept, _engine_state.INTERVAL_START])
+    saved_per_node, per_node = map(_workers_per_node, (record["method"], session.facts.method))
     if record["workers"] != here["workers"]:
         cause = f"the run had {record['workers']} workers and has {here['workers']}"
     elif record.get("worker") != here["worker"] and session.options.site is not None:
@@ -172,10 +182,10 @@ def _inexact_reason(stepper: Stepper, record: Record) -> str:
             "the checkpoint has only the state of worker 0, so the others lose their own weights "
             "and optimizer state. For an exact resume save a file in each process"
         )
+    elif saved_per_node != per_node and others:  # A worker may have other neighbours now.
+        cause = f"the run had {saved_per_node} workers on a node and has {per_node}"
     else:
         return ""
-    kept = _engine_state.portable(entries, session.facts)
-    others = _engine_state.tensors_except(entries, [*kept, _engine_state.INTERVAL_START])
     lost = [_IN_WORDS.get(name, name.removeprefix("algorithm/")) for name in others]
     if _engine_state.ANCHOR in kept:
         cause += ". The outer step's anchor and momentum are kept"

@@ -357,6 +357,7 @@ class Plan:
             "text": None,
             "file_or_recipe": "methods/allreduce",
             "set": [],
+            "has_inner": True,
             "may_defer": True,
             "rehearse": False,
         }
