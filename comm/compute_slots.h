@@ -11,8 +11,6 @@
 #include <mutex>
 
 namespace starling {
-// The trainer links this class, and backends copied from 4f9cbba's `threads` define their own.
-inline namespace scheduling {
 
 // At most `slots` workers compute at a time. A worker that waits for others gives its slot back, so
 // any number of workers can run on any number of cores. Who waits longest gets the next slot.
@@ -66,7 +64,6 @@ class ComputeSlots {
   std::chrono::steady_clock::time_point all_free_since_;
 };
 
-}  // namespace scheduling
 }  // namespace starling
 
 #endif  // COMM_COMPUTE_SLOTS_H_

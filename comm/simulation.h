@@ -26,9 +26,6 @@ class Simulation {
   // exchanged, as it always is where numbers are computed.
   virtual const Layout* layout() const = 0;
 
-  // Deprecated and unused: the profile in SimulationFacts says what stages hand on.
-  virtual double activation_bytes() const { return 0; }
-
   // Tells the simulation what the workers train. Each worker calls this before its first pass, all
   // with the same values.
   virtual void SetModel(const Layout& layout, DType type) = 0;

@@ -46,8 +46,6 @@ struct TensorInfo {
   // Tells the tensor from all others of the whole model, in every stage that has it.
   int number = 0;
 
-  std::vector<int> unit_axes = {};  // Deprecated and unused; see `units`.
-
   // Whether it is a weight of an output layer. Absent if the model does not say.
   std::optional<bool> is_output = {};
 };

@@ -25,7 +25,6 @@ starling_test(
     deps = [
         ":model",
         "//core:registry",
-        "//core:status",
         "//core/config:plugin_ref_cc_proto",
         "//third_party/protobuf",
     ],

@@ -3,62 +3,21 @@
 #include <algorithm>
 #include <cmath>
 #include <numeric>
-#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "core/status.h"
 
 namespace starling {
 
-absl::StatusOr<StepResult> Model::ForwardBackward(const Batch& batch, uint64_t stream,
-                                                  const BucketReady& ready) {
-  if (adapting_) return absl::UnimplementedError("a model must override Forward and Backward");
+absl::StatusOr<Forwarded> Model::ForwardBackward(const Batch& batch, uint64_t stream,
+                                                 const BucketReady& ready) {
   ASSIGN_OR_RETURN(const Forwarded forwarded, Forward(batch, /*input=*/{}, stream, /*pass=*/0));
-  ForwardDone();
-  const Buffer scale = loss_scale_ == 1 ? Buffer() : AsBuffer(absl::MakeSpan(&loss_scale_, 1));
-  RETURN_IF_ERROR(Backward(/*pass=*/0, scale, ready).status());
-  return StepResult(forwarded.values, forwarded.targets);
-}
-
-// Callers read the loss before Backward, and ForwardBackward returns it after both passes.
-absl::StatusOr<Forwarded> Model::Forward(const Batch& batch, Buffer, uint64_t stream, int) {
-  adapted_batch_ = nullptr;
-  adapting_ = true;
-  const auto result = ForwardBackward(batch, stream, [](int) { return absl::OkStatus(); });
-  adapting_ = false;
-  RETURN_IF_ERROR(result.status());
-  adapted_batch_ = &batch;
-  adapted_stream_ = stream;
-  return Forwarded{result->values, result->targets};
-}
-
-absl::StatusOr<Buffer> Model::Backward(int, Buffer gradient, const BucketReady& ready) {
-  const Batch* const batch = std::exchange(adapted_batch_, nullptr);
-  if (batch == nullptr) {
-    return absl::FailedPreconditionError(
-        "Backward must follow Forward, and a model that overrides one must override both");
-  }
-  const double scale = gradient.count == 0 ? 1 : gradient.as<double>()[0];
-  if (std::exchange(loss_scale_, scale) != scale) {  // Forward has used the previous scale.
-    RETURN_IF_ERROR(ForwardBackward(*batch, adapted_stream_, ready).status());
-    return Buffer();
-  }
-  const int buckets = static_cast<int>(layout().buckets.size());
-  for (int bucket = 0; bucket < buckets; ++bucket) RETURN_IF_ERROR(ready(bucket));
-  return Buffer();
+  RETURN_IF_ERROR(Backward(/*pass=*/0, /*gradient=*/{}, ready).status());
+  return forwarded;
 }
 
 absl::Status Model::Evaluate(const Batch& batch, MetricSums* sums) {
-  if (adapting_) return absl::UnimplementedError("a model must override Evaluate");
   return Evaluate(batch, /*input=*/{}, sums).status();
-}
-
-absl::StatusOr<Buffer> Model::Evaluate(const Batch& batch, Buffer, MetricSums* sums) {
-  adapting_ = true;
-  const absl::Status status = Evaluate(batch, sums);
-  adapting_ = false;
-  RETURN_IF_ERROR(status);
-  return Buffer();
 }
 
 absl::StatusOr<std::vector<std::vector<int64_t>>> Model::Translate(const Batch&) {

@@ -49,21 +49,6 @@ struct Forwarded {
   double weight = 0;
 };
 
-// What ForwardBackward returns: a Forwarded whose members also have their deprecated names.
-struct StepResult {
-  StepResult(Buffer mean_loss = {}, int64_t count = 0) : values(mean_loss), targets(count) {}
-  operator Forwarded() const { return {values, targets}; }
-
-  union {
-    Buffer values;
-    Buffer loss;
-  };
-  union {
-    int64_t targets;
-    int64_t examples;
-  };
-};
-
 struct Predictions;  // predictions.h
 
 // Sums over targets, so that the sums of batches and workers can be added up. Each target has one
@@ -149,9 +134,6 @@ struct StackedVectors {
   Buffer losses;  // one for each, of the same type
 };
 
-// A model overrides Forward, Backward and the Evaluate that takes an input. Overriding
-// ForwardBackward and the other Evaluate instead is deprecated: both passes then run in Forward,
-// so communication does not overlap with the backward pass.
 class Model {
  public:
   static constexpr char kKind[] = "model";
@@ -221,7 +203,7 @@ class Model {
   // for one pass at a time, whose number is 0. A stage may have several under way. Until a pass has
   // gone backward, `batch`, `input` and the parameters that were bound must stay as they are.
   virtual absl::StatusOr<Forwarded> Forward(const Batch& batch, Buffer input, uint64_t stream,
-                                            int pass);
+                                            int pass) = 0;
 
   // Makes the backward pass that belongs to Forward with this number. Writes the gradient of the
   // loss, which is the mean over the batch's targets, to g. It is written, not added, and is zero
@@ -236,11 +218,11 @@ class Model {
   // longer reads its parameters. So `ready` may already overwrite both. If `ready` returns an
   // error, no further bucket is reported and the error is returned. The rest of g is then
   // undefined.
-  virtual absl::StatusOr<Buffer> Backward(int pass, Buffer gradient, const BucketReady& ready);
+  virtual absl::StatusOr<Buffer> Backward(int pass, Buffer gradient, const BucketReady& ready) = 0;
 
   // Makes both passes of a whole model, and returns the loss.
-  virtual absl::StatusOr<StepResult> ForwardBackward(const Batch& batch, uint64_t stream,
-                                                     const BucketReady& ready);
+  absl::StatusOr<Forwarded> ForwardBackward(const Batch& batch, uint64_t stream,
+                                            const BucketReady& ready);
 
   // Makes both passes of several workers as one. Their models are alike, this one is among them,
   // and each is bound to its part of `vectors`. A worker's results depend on its place and on the
@@ -251,10 +233,10 @@ class Model {
 
   // Adds the metrics of `batch` at x to `sums`. Changes no state. `input` is as in Forward. A stage
   // that is not the last one adds nothing and returns what the next stage takes.
-  virtual absl::StatusOr<Buffer> Evaluate(const Batch& batch, Buffer input, MetricSums* sums);
+  virtual absl::StatusOr<Buffer> Evaluate(const Batch& batch, Buffer input, MetricSums* sums) = 0;
 
   // Does so for a whole model.
-  virtual absl::Status Evaluate(const Batch& batch, MetricSums* sums);
+  absl::Status Evaluate(const Batch& batch, MetricSums* sums);
 
   // Returns for every source sentence of `batch` (data/translations.h) the target tokens that the
   // model at x finds best, without kBegin and kEnd. Changes no state. Models that do not translate
@@ -296,24 +278,6 @@ class Model {
 
   // Returns whether the model cannot compute on a GPU.
   virtual bool host_only() const { return false; }
-
-  // Deprecated, and for ForwardBackward only: whom it calls between the passes, and by what it
-  // multiplies the loss whose gradient it computes.
-  void set_forward_done(std::function<void()> call) { forward_done_ = std::move(call); }
-  void set_loss_scale(double scale) { loss_scale_ = scale; }
-
- protected:
-  void ForwardDone() const {
-    if (forward_done_) forward_done_();
-  }
-  double loss_scale() const { return loss_scale_; }
-
- private:
-  std::function<void()> forward_done_;
-  double loss_scale_ = 1;
-  const Batch* adapted_batch_ = nullptr;  // of the default Forward, until the default Backward
-  uint64_t adapted_stream_ = 0;
-  bool adapting_ = false;  // stops the defaults from calling each other without end
 };
 
 // For the registry. Refuses a model that has ignored Context::stages, since every stage would train

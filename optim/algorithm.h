@@ -120,17 +120,6 @@ struct AlgorithmFacts {
   // (Worker::same_layout).
   absl::string_view needs_same_layout;
 
-  // Deprecated spellings of `exchange`, which CurrentFacts translates.
-  using Launch = Moment;
-  using Needed = Moment;
-  Launch launch = Launch::kNever;
-  Needed needed = Needed::kNever;
-  int needed_steps_later = 0;
-  int vectors_per_message = 1;
-  bool groups_as_edges = false;
-  int64_t exchange_every = 1;  // a period of the algorithm's own; follow StepInfo::mixes instead
-  std::optional<double> eigenvalues_above = {};  // unused: the contraction factor is measured
-
   // Whether parameter groups hold with it, as they do if the optimizer makes all updates. Set it if
   // it has its own local rule that honours Worker::param_groups, or bypasses the optimizer.
   std::optional<bool> takes_param_groups = {};
@@ -255,10 +244,6 @@ class Algorithm {
 
 // Returns whether `name` is that of error feedback, which no worker takes over from another.
 bool IsErrorFeedback(absl::string_view name);
-
-// Returns algorithm.facts() with the deprecated spellings translated. An algorithm that uses them
-// predates mixing.compressor and mixing.rounds, and takes neither.
-AlgorithmFacts CurrentFacts(const Algorithm& algorithm);
 
 }  // namespace starling
 

@@ -21,7 +21,7 @@ absl::Status CheckParts(const Engine::Parts& parts) {
     return absl::InvalidArgumentError(
         "an engine needs a communicator, a layout, an algorithm and an optimizer");
   }
-  const AlgorithmFacts facts = CurrentFacts(*parts.algorithm);
+  const AlgorithmFacts facts = parts.algorithm->facts();
   RETURN_IF_ERROR(CheckDemands(worker, facts));
   if (facts.needs_topology && worker.topology == nullptr) {
     return absl::InvalidArgumentError("the algorithm needs a topology");

@@ -52,8 +52,7 @@ class Optimizer {
 
   // Returns whether the rule is plain descent, x <- x - lr (g + lambda x) with weight decay lambda.
   // Algorithms with a local rule of their own take no other.
-  virtual bool is_plain() const { return !has_momentum(); }
-  virtual bool has_momentum() const { return true; }  // Deprecated: override is_plain.
+  virtual bool is_plain() const { return false; }
 
   // Returns whether it cannot update parameters in GPU memory.
   virtual bool host_only() const { return false; }

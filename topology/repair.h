@@ -29,7 +29,6 @@
 #include <string>
 #include <vector>
 
-#include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "topology/topology.h"
 
@@ -41,14 +40,6 @@ namespace starling {
 // because the whole world then never agrees. If `topology` never repeats, it must outlive the
 // result, which repairs each round when somebody asks for it.
 std::unique_ptr<Topology> RepairTopology(const Topology& topology, const std::vector<bool>& alive);
-
-// For users of the deprecated label @starling//topology:repair, who expect a StatusOr.
-#ifdef STARLING_REPAIR_RETURNS_STATUS
-#define RepairTopology(...) Repaired(::starling::RepairTopology(__VA_ARGS__))
-inline absl::StatusOr<std::unique_ptr<Topology>> Repaired(std::unique_ptr<Topology> topology) {
-  return topology;
-}
-#endif
 
 // Returns `rounds` for a smaller world that consists of the living workers only. The k-th living
 // worker has rank k there. Edges to and from the others, if any, are left out.

@@ -21,7 +21,6 @@
 #include <mutex>
 #include <string>
 #include <thread>
-#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -44,23 +43,7 @@ class ControlChannel {
     // `process` has gone without calling Close. `who` names its host and process number, and `how`
     // says what is known about its end, such as "has died: it was killed or crashed". The lead
     // hears of every process, the others only of the lead.
-    struct Lost : std::function<void(int process, std::string who, std::string how)> {
-      Lost() = default;
-      template <typename F>
-      Lost(F call) {
-        if constexpr (std::is_invocable_v<F&, int, std::string>) {  // deprecated: without `how`
-          function::operator=([call](int process, const std::string& who,
-                                     const std::string&) mutable { call(process, who); });
-        } else {
-          function::operator=(std::move(call));
-        }
-      }
-      using function::operator();
-      void operator()(int process, std::string who) const {  // deprecated: without `how`
-        (*this)(process, std::move(who), "");
-      }
-    };
-    Lost lost;
+    std::function<void(int process, std::string who, std::string how)> lost;
   };
 
   // Makes the channel of the lead of `processes` processes. Returns the system's errors.
@@ -81,16 +64,6 @@ class ControlChannel {
   // name server knows `host`.
   static absl::StatusOr<std::string> KnownAddress(const std::string& host, int port,
                                                   const std::string& word, int processes);
-
-  // Deprecated: with a word that is no secret.
-  static absl::StatusOr<std::unique_ptr<ControlChannel>> ListenAt(const std::string& host, int port,
-                                                                  int processes) {
-    return ListenAt(host, port, "starling", processes);
-  }
-  static absl::StatusOr<std::string> KnownAddress(const std::string& host, int port,
-                                                  int processes) {
-    return KnownAddress(host, port, "starling", processes);
-  }
 
   // Returns where the lead can be reached, as one line without spaces at its ends.
   const std::string& address() const { return address_; }

@@ -86,7 +86,6 @@ starling_library(
         ":plugin_ref_cc_proto",
         ":text_tree",
         "//core:plugin_table",
-        "//third_party/glog",
         "//third_party/protobuf",
     ],
 )

@@ -155,7 +155,9 @@ std::string ParseScalar(const std::string& text, const FieldDescriptor& field, M
 
 std::string NoSuchField(const google::protobuf::Descriptor& type, absl::string_view name) {
   std::vector<std::string> names;
-  for (int i = 0; i < type.field_count(); ++i) names.emplace_back(type.field(i)->name());
+  for (int i = 0; i < type.field_count(); ++i) {
+    if (!RulesOf(*type.field(i)).hidden()) names.emplace_back(type.field(i)->name());
+  }
   std::string text =
       absl::StrCat(type.name(), " has no field \"", name, "\"", DidYouMean(name, names),
                    " Fields: ", names.empty() ? "none" : absl::StrJoin(names, ", "));

@@ -1,18 +1,16 @@
-// Reads configs as people write them: protobuf's text format, with three comforts.
+// Reads configs as people write them: protobuf's text format, with two comforts.
 //
 //  * The config of a plug-in needs no type in brackets, because the plug-in's name determines it:
 //      algorithm { name: "gossip" config { order: AWC } }
 //    means config { [type.googleapis.com/starling.GossipConfig] { order: AWC } }. Both forms are
 //    accepted everywhere. Resolved configs are printed in the long form.
-//  * A field that a message no longer has is skipped with a warning if the message declares its
-//  name
-//    as `reserved`, so that the configs of older runs still load.
 //  * A mistake is answered with file:line:column, what was found and what would be right. All
 //    mistakes are reported at once, but a mistake in the syntax is reported alone, because others
 //    may only follow from it.
 #ifndef CORE_CONFIG_TEXT_H_
 #define CORE_CONFIG_TEXT_H_
 
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -23,12 +21,19 @@
 
 namespace starling {
 
+struct TextValue;  // text_tree.h
+
 // Parses `text` into `message`, which is cleared first. `file` is the name for error messages.
 // INVALID_ARGUMENT has one line per mistake, "file:line:col: ...". Lines and columns count from 1,
 // and columns count characters. `locations`, unless null, gets the place of every value, for
 // problems that only Resolve or the caller can find.
 absl::Status ParseText(absl::string_view text, absl::string_view file,
                        google::protobuf::Message* message, TextLocations* locations = nullptr);
+
+// The same, but `edit` may first change the tree of the text, or refuse it.
+absl::Status ParseEditedText(absl::string_view text, absl::string_view file,
+                             const std::function<absl::Status(TextValue* root)>& edit,
+                             google::protobuf::Message* message, TextLocations* locations);
 
 // Reads and parses a file. NOT_FOUND or PERMISSION_DENIED name the path and the reason.
 absl::Status LoadText(const std::string& path, google::protobuf::Message* message,

@@ -2,14 +2,11 @@
 
 #include <map>
 #include <memory>
-#include <mutex>
-#include <set>
 #include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "core/config/fields.h"
-#include "glog/logging.h"
 
 namespace starling {
 namespace {
@@ -46,14 +43,6 @@ TextValue BlockWithName(const TextValue& name) {
   return block;
 }
 
-// Tells the user once that a field is skipped. A report or a sweep may read it in many configs.
-void WarnOfRetiredField(const std::string& path) {
-  static std::mutex mutex;
-  static auto* const told = new std::set<std::string>;
-  std::lock_guard<std::mutex> lock(mutex);
-  if (told->insert(path).second) LOG(WARNING) << path << " no longer has a meaning and is skipped";
-}
-
 }  // namespace
 
 void TextBuilder::FillMessage(const TextValue& block, const std::string& path, Message* message) {
@@ -73,10 +62,6 @@ void TextBuilder::FillFields(const TextValue& block, const std::string& path, Me
       continue;
     }
     const FieldDescriptor* field = type.FindFieldByName(text.name);
-    if (field == nullptr && type.IsReservedName(text.name)) {
-      WarnOfRetiredField(path + text.name);
-      continue;
-    }
     if (field == nullptr) {
       Report(text.position, NoSuchField(type, text.name));
       continue;

@@ -149,12 +149,6 @@ TEST(ParseTextTest, ClearsTheMessageFirst) {
   EXPECT_THAT(config.limit(), ElementsAre(2));
 }
 
-TEST(ParseTextTest, SkipsRetiredFields) {
-  EXPECT_EQ(Parse("retired { name: \"none\" deeper { x: [1] } } seed: 5").seed(), 5);
-  EXPECT_THAT(Mistakes("retird { name: \"none\" }"),
-              ElementsAre(HasSubstr("1:1: TestConfig has no field \"retird\"")));
-}
-
 TEST(ParseTextTest, SaysWhatStandsAtTheTop) {
   EXPECT_TRUE(HasTopField("a: 1 b { c: 2 }", "b"));
   EXPECT_FALSE(HasTopField("a: 1 b { c: 2 }", "c"));

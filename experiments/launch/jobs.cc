@@ -165,13 +165,11 @@ absl::StatusOr<Job> LoadBase(const ConfigOptions& options, const BuiltInConfig& 
   return recorded;
 }
 
-std::vector<Problem> CheckArms(google::protobuf::RepeatedPtrField<Arm>* arms) {
+std::vector<Problem> CheckArms(const google::protobuf::RepeatedPtrField<Arm>& arms) {
   std::vector<Problem> problems;
   std::set<std::string> names;
-  for (int i = 0; i < arms->size(); ++i) {
-    Arm& arm = (*arms)[i];
-    if (arm.has_label()) arm.set_name(arm.label());
-    arm.clear_label();
+  for (int i = 0; i < arms.size(); ++i) {
+    const Arm& arm = arms[i];
     const std::string at = absl::StrCat("arm[", i, "]");
     if (arm.name().empty()) {
       problems.push_back({at, absl::StrCat(at, " has no name")});
@@ -222,7 +220,7 @@ absl::Status VerifyJob(Job* job) {
 absl::StatusOr<Jobs> PlanJobs(const ConfigOptions& options, const BuiltInConfig& built_in,
                               const Planner& planner) {
   ASSIGN_OR_RETURN(Job base, LoadBase(options, built_in));
-  std::vector<Problem> problems = CheckArms(base.config.mutable_arm());
+  std::vector<Problem> problems = CheckArms(base.config.arm());
   for (int i = 0; i < base.config.arm_size(); ++i) {
     const std::string& name = base.config.arm(i).name();
     const auto fits = [](char c) { return absl::ascii_isalnum(c) || absl::StrContains("_-.", c); };

@@ -29,7 +29,7 @@ struct Job {
   int format = kFormatVersion;     // whose defaults hold for what the config leaves open
   TextLocations locations;         // where the values of the config come from
   std::vector<std::string> notes;  // what the user should know, such as fields without effect
-  std::vector<std::string> upgrade_notes;  // those on deprecated fields and changed defaults
+  std::vector<std::string> upgrade_notes;  // those that a sweep shows unasked
   std::unique_ptr<Plan> plan;
   std::string verified;  // the report of VerifyPlan on what it has checked
 };
@@ -45,9 +45,8 @@ struct Jobs {
 // config, and that of a run that is resumed, keeps the defaults and the recipe of its time.
 absl::StatusOr<Job> LoadBase(const ConfigOptions& options, const BuiltInConfig& built_in);
 
-// Returns what is wrong with the arms of an experiment or of a sweep. Older sweeps call the name of
-// an arm its label, which becomes the name here.
-std::vector<Problem> CheckArms(google::protobuf::RepeatedPtrField<Arm>* arms);
+// Returns what is wrong with the arms of an experiment or of a sweep.
+std::vector<Problem> CheckArms(const google::protobuf::RepeatedPtrField<Arm>& arms);
 
 // Returns a run whose config is that of `base` without its arms, changed by each of the
 // `assignments` ("path=value"). MakeReady must complete it before it can start. An error names the

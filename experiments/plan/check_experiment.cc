@@ -97,7 +97,7 @@ void CheckPrecision(const Experiment& config, std::vector<Problem>* problems) {
 
 absl::StatusOr<AlgorithmFacts> FactsOf(const PluginRef& algorithm) {
   ASSIGN_OR_RETURN(auto made, Registry<Algorithm>::Global().Create(algorithm, {}));
-  return CurrentFacts(*made);
+  return made->facts();
 }
 
 void CheckExperiment(const Experiment& config, const AlgorithmFacts& facts,

@@ -277,11 +277,6 @@ train {
             "e.txt: dataset is missing; `starling list dataset` prints the choice");
 }
 
-TEST(PlanTest, ConfigsOfOlderRunsStillLoad) {
-  const auto made = Make(absl::StrCat(kBase, "compression { name: \"none\" per: TENSOR }"));
-  EXPECT_TRUE(made.ok()) << made.status();
-}
-
 TEST(PlanTest, WhatTheAlgorithmHasNoUseForIsDropped) {
   const std::string text =
       absl::StrCat(kBase, "algorithm { name: \"allreduce\" } mixing { every_steps: 3 gamma: 0.5 }");

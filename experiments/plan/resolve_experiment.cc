@@ -47,14 +47,12 @@ void DropUnused(const AlgorithmFacts& facts, Experiment* config, std::vector<std
     notes->push_back(
         absl::StrCat(algorithm, " does not mix: mixing.", field, " ", value, " is dropped"));
   };
-  // Gradients are averaged in every step, whatever the switches say. An algorithm with the
-  // deprecated facts keeps its own period.
-  const bool own_period = facts.equals_mean_gradient || facts.launch != Moment::kNever;
-  if (own_period && mixing->every_steps() != 1) {
+  // Gradients are averaged in every step, whatever the switches say.
+  if (facts.equals_mean_gradient && mixing->every_steps() != 1) {
     drop("every_steps", mixing->every_steps());
     mixing->set_every_steps(1);
   }
-  if (own_period && mixing->qsr_alpha() != 0) {
+  if (facts.equals_mean_gradient && mixing->qsr_alpha() != 0) {
     drop("qsr_alpha", mixing->qsr_alpha());
     mixing->set_qsr_alpha(0);
   }

@@ -19,7 +19,6 @@ class TimedOptimizer final : public Optimizer {
 
   double lr() const override { return optimizer_->lr(); }
   bool is_plain() const override { return optimizer_->is_plain(); }
-  bool has_momentum() const override { return !is_plain(); }
   absl::Status SetGroups(absl::Span<const ParamGroup> groups) override {
     return optimizer_->SetGroups(groups);
   }

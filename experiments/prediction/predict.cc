@@ -241,7 +241,7 @@ ExchangePlan ExchangePlanOf(const AlgorithmFacts& facts, const PredictionInput& 
   }
   const bool at_bucket = facts.exchange.needed == Moment::kBucketReady;
   plan.needed = at_bucket ? ExchangePlan::Needed::kBucketReady : ExchangePlan::Needed::kStepEnd;
-  plan.exchange_every = every * static_cast<double>(facts.exchange_every);
+  plan.exchange_every = every;
   if (facts.needs_topology) plan.rounds = mixing.rounds();
   // What a bucket's update waits for was launched one step before, whether or not the steps in
   // between mix. Otherwise one mixing later is so many steps later.

@@ -72,7 +72,7 @@ absl::StatusOr<Turns> CountFragments(const PluginRef& ref, const Experiment& con
   CountingCommunicator comm;
   InertOptimizer optimizer;
   ASSIGN_OR_RETURN(auto algorithm, Registry<Algorithm>::Global().Create(ref, {}));
-  const AlgorithmFacts facts = CurrentFacts(*algorithm);
+  const AlgorithmFacts facts = algorithm->facts();
   if (!HasFragments(facts) || HidesItsFragments(facts)) return Turns();
   if (const auto& local = config.local_parameters(); !local.empty()) {
     algorithm = Personalize(std::move(algorithm), {local.begin(), local.end()}, &optimizer);
@@ -134,7 +134,7 @@ std::vector<double> WithoutLocal(const Experiment& config, const Layout& layout,
 
 bool HidesItsFragments(const AlgorithmFacts& facts) {
   constexpr double kMostFragments = 64;  // A prediction plays several mixings of each.
-  const bool keeps_to_its_step = facts.exchange.steps_later == 0 && facts.exchange_every == 1;
+  const bool keeps_to_its_step = facts.exchange.steps_later == 0;
   return HasFragments(facts) &&
          (facts.needs_numbers || facts.needs_topology || !keeps_to_its_step ||
           facts.all_reduce_steps > 0 || facts.exchange.vectors < 1 / kMostFragments);

@@ -351,6 +351,10 @@ class Weighted final : public Model {
   const Layout& layout() const override { return layout_; }
   absl::Status Initialize(uint64_t, Buffer) override { return absl::OkStatus(); }
   absl::Status Bind(Buffer, Buffer) override { return absl::OkStatus(); }
+  absl::StatusOr<Forwarded> Forward(const Batch&, Buffer, uint64_t, int) override {
+    return absl::UnimplementedError("only evaluates");
+  }
+  absl::StatusOr<Buffer> Backward(int, Buffer, const BucketReady&) override { return Buffer(); }
   absl::StatusOr<Buffer> Evaluate(const Batch& batch, Buffer, MetricSums* sums) override {
     for (const int64_t id : batch.fields[0].buffer().as<int64_t>()) {
       sums->loss += static_cast<double>(id * (id + 1));

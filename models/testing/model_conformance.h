@@ -48,10 +48,6 @@ inline std::string ModelCaseName(const testing::TestParamInfo<ModelCase>& info) 
 }
 
 class ModelConformance : public testing::TestWithParam<ModelCase> {
- public:
-  // Set by the deprecated header models/model_conformance.h, whose models predate kNoTarget.
-  static inline bool every_place_has_a_target = false;
-
  protected:
   ModelConformance();
 

@@ -116,8 +116,7 @@ TEST_P(ModelConformance, GradientIsTheMeanOverTheTargets) {
     GTEST_SKIP() << "an example alone is another batch";
   }
   const FieldSpec& last = data.fields.back();
-  data.uneven_targets =
-      !every_place_has_a_target && last.type == DType::kI64 && !last.shape.empty();
+  data.uneven_targets = last.type == DType::kI64 && !last.shape.empty();
   if (data.uneven_targets) {
     const auto targets = batch_.fields.back().buffer().as<int64_t>();
     const size_t places = targets.size() / batch_.size;
@@ -145,9 +144,7 @@ TEST_P(ModelConformance, GradientIsTheMeanOverTheTargets) {
   const double loss = pass(batch_);
   MetricSums sums;
   CHECK_OK(model->Evaluate(batch_, &sums));
-  if (!every_place_has_a_target) {  // StepResult counted examples then
-    EXPECT_EQ(sums.targets, targets);
-  }
+  EXPECT_EQ(sums.targets, targets);
   EXPECT_NEAR(sums.loss / static_cast<double>(sums.targets), loss, 1e-12 * std::abs(loss));
   const auto all_targets = static_cast<double>(targets);
   CHECK_OK(model->Bind(whole.x(), single.g()));

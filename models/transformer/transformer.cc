@@ -133,10 +133,8 @@ torch::Tensor Transformer::Encode(const torch::Tensor& source, const torch::Tens
 TorchOutput Transformer::Losses(const std::vector<torch::Tensor>& fields, uint64_t stream) {
   // The output layer computes only places that have a target. The host must know their number. It
   // asks for it here, early, when a device has little other work to finish before it can answer.
-  // Datasets written for release 4f9cbba pad with kPadding instead of kNoTarget.
-  static_assert(kNoTarget < kPadding);
   const torch::Tensor places_with_target =
-      fields[kTargetOut].flatten().gt(kPadding).nonzero().squeeze(1);
+      fields[kTargetOut].flatten().ne(kNoTarget).nonzero().squeeze(1);
   const torch::Tensor labels = fields[kTargetOut].flatten().index_select(0, places_with_target);
 
   PassDropout dropout(config_.dropout(), stream, is_training());

@@ -29,7 +29,7 @@ constexpr char kMovesTheAverage[] = "does not claim to keep the average";
 AlgorithmFacts FactsOf(const AlgorithmCase& algorithm) {
   const auto made = CreateFromText<Algorithm>(algorithm.plugin, algorithm.config);
   CHECK_OK(made);
-  return CurrentFacts(**made);
+  return (*made)->facts();
 }
 
 TestRun RunOf(const AlgorithmCase& algorithm, const NamedTopology& topology) {
@@ -550,7 +550,6 @@ std::pair<double, double> ClaimedBytes(const TestRun& run, const AlgorithmFacts&
   };
   double predicted = 0, weights = 0;
   for (int64_t step = 0; step < run.steps; ++step) {
-    if ((step + 1) % facts.exchange_every != 0) continue;
     model_bytes = bytes_in(step);
     for (int r = 0; r < run.mixing.rounds; ++r) {
       const MixingRound round = facts.needs_topology
@@ -607,7 +606,7 @@ TEST_P(AlgorithmConformanceTest, SendsWhenAndWhatIsClaimed) {
     for (int step = 1; step + 1 < run.steps; ++step) {
       EXPECT_EQ(result.started_in_begin[step] > 0,
                 facts.exchange.starts == Moment::kStepBegin || facts.deals_units);
-      if (facts.exchange.starts == Moment::kBucketReady && (step + 1) % facts.exchange_every == 0) {
+      if (facts.exchange.starts == Moment::kBucketReady) {
         EXPECT_GT(result.started_in_ready[step], 0);
       }
       if (facts.exchange.starts == Moment::kStepEnd) {

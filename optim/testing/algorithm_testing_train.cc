@@ -142,7 +142,7 @@ class TestTrainer {
       x()[at] = run_.x0.empty() ? T(1) : static_cast<T>(run_.x0[comm_->rank()][k]);
     });
     RETURN_IF_ERROR(Start());
-    result_->facts = CurrentFacts(*engine_->algorithm());
+    result_->facts = engine_->algorithm()->facts();
     for (int64_t step = 1; step < run_.steps; ++step) {
       if (run_.lr(step) > run_.lr(warmup_steps_)) warmup_steps_ = step;
     }

@@ -77,9 +77,12 @@ class Schema:
                 self._comments[f"{name}.{field.name}"] = comments.get((*path, i, 2, j), "")
             self._note(name, message.nested_type, (*path, i, 3), comments)
 
-    def _row(self, path: str, field: Any) -> str:
+    def _rules_of(self, field: Any) -> Any:
         options = self._options.FromString(field.GetOptions().SerializeToString())
-        rules = options.Extensions[self._rules]
+        return options.Extensions[self._rules]
+
+    def _row(self, path: str, field: Any) -> str:
+        rules = self._rules_of(field)
         if field.enum_type:
             kind = ", ".join(value.name for value in field.enum_type.values)
         elif field.message_type:
@@ -100,14 +103,14 @@ class Schema:
         if rules.HasField("max"):
             kind += f", {'<' if rules.exclusive_max else '≤'}\u00a0{number(rules.max)}"
         meaning = rules.help or self._comments.get(field.full_name, "")
-        if options.deprecated and "deprecated" not in meaning.lower():
-            meaning = "deprecated: " + meaning
         default = f"`{rules.default}`" if rules.default else ""
         return f"| `{path}` | {prose(kind)} | {default} | {prose(meaning)} |"
 
     def _rows(self, message: Any, prefix: str, stop: tuple[str, ...]) -> list[str]:
         rows = []
         for field in message.fields:
+            if self._rules_of(field).hidden:
+                continue
             inner = field.message_type
             if inner is None or inner.full_name in stop:
                 rows.append(self._row(prefix + field.name, field))

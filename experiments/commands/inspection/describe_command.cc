@@ -155,6 +155,7 @@ void PrintOwnFields(const google::protobuf::Descriptor& config) {
   for (int i = 0; i < config.field_count(); ++i) {
     const auto& field = *config.field(i);
     const FieldRules& rules = RulesOf(field);
+    if (rules.hidden()) continue;
     std::string type(field.enum_type() != nullptr ? "" : field.cpp_type_name());
     if (const auto* values = field.enum_type()) {
       std::vector<std::string> names;

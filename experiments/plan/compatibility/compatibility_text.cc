@@ -60,7 +60,7 @@ std::string AlgorithmRows() {
     ref.set_name(name);
     const auto algorithm = Registry<Algorithm>::Global().Create(ref, {});
     if (!algorithm.ok()) continue;  // it has no default config
-    std::vector<std::string> refused = SupportOf(CurrentFacts(**algorithm)).refused;
+    std::vector<std::string> refused = SupportOf((*algorithm)->facts()).refused;
     if (refused.empty()) refused = {"nothing"};
     absl::StrAppend(&rows, RefusalRow(absl::StrCat("`", name, "`"), refused));
   }

@@ -54,8 +54,7 @@ absl::Status CountStageTraffic(const Experiment& config, const Layout& first, DT
   // Whole bytes, so that rounding errors of `scale` decide no tie.
   context->mixed_gb = std::round(bytes * scale) / 1e9;
   context->activation_gb = std::round(static_cast<double>(handed_on) * scale) / 1e9;
-  context->mixing_interval = static_cast<double>(
-      (facts.equals_mean_gradient ? 1 : mixing.every_steps()) * facts.exchange_every);
+  context->mixing_interval = facts.equals_mean_gradient ? 1 : mixing.every_steps();
   return absl::OkStatus();
 }
 

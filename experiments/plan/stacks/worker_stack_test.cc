@@ -22,6 +22,11 @@ class Noting final : public Model {
   const Layout& layout() const override { return layout_; }
   absl::Status Initialize(uint64_t, Buffer) override { return absl::OkStatus(); }
   absl::Status Bind(Buffer, Buffer) override { return absl::OkStatus(); }
+  absl::StatusOr<Forwarded> Forward(const Batch&, Buffer, uint64_t, int) override {
+    return absl::UnimplementedError("only stacked passes");
+  }
+  absl::StatusOr<Buffer> Backward(int, Buffer, const BucketReady&) override { return Buffer(); }
+  absl::StatusOr<Buffer> Evaluate(const Batch&, Buffer, MetricSums*) override { return Buffer(); }
   absl::Status VisitState(StateVisitor*) override { return absl::OkStatus(); }
 
   absl::Status StackedPass(absl::Span<StackedWorker> workers,

@@ -79,7 +79,6 @@ absl::Status LoadBaseFile(const std::string& sweep_file, SweepDefinition* defini
 template <typename From, typename To>
 void CopyArm(const From& from, To* to) {
   if (from.has_name()) to->set_name(from.name());
-  if (from.has_label()) to->set_label(from.label());
   to->mutable_set()->CopyFrom(from.set());
 }
 
@@ -147,20 +146,15 @@ absl::Status SetSweepField(Sweep* sweep, absl::string_view assignment,
                      : absl::Status(status.code(), absl::StrCat("base.", status.message()));
 }
 
-std::vector<Problem> CheckSweepArms(Sweep* sweep) {
+std::vector<Problem> CheckSweepArms(const Sweep& sweep) {
   google::protobuf::RepeatedPtrField<Arm> arms;
-  for (const SweepArm& arm : sweep->arm()) CopyArm(arm, arms.Add());
-  std::vector<Problem> problems = CheckArms(&arms);
-  for (int i = 0; i < arms.size(); ++i) {
-    sweep->mutable_arm(i)->clear_label();
-    CopyArm(arms[i], sweep->mutable_arm(i));
-  }
-  return problems;
+  for (const SweepArm& arm : sweep.arm()) CopyArm(arm, arms.Add());
+  return CheckArms(arms);
 }
 
 class Checker {
  public:
-  explicit Checker(Sweep* sweep) : sweep_(*sweep), problems_(CheckSweepArms(sweep)) {}
+  explicit Checker(const Sweep& sweep) : sweep_(sweep), problems_(CheckSweepArms(sweep)) {}
 
   std::vector<Problem> Check() {
     for (int i = 0; i < sweep_.axis_size(); ++i) {
@@ -388,7 +382,7 @@ absl::StatusOr<SweepDefinition> ParseSweep(const std::string& text, const std::s
   // That has filled in an empty base, whose default plug-ins this program need not have.
   const auto is_of_base = [](const Problem& one) { return absl::StartsWith(one.path, "base."); };
   problems.erase(std::remove_if(problems.begin(), problems.end(), is_of_base), problems.end());
-  if (problems.empty()) problems = Checker(sweep).Check();
+  if (problems.empty()) problems = Checker(*sweep).Check();
   RETURN_IF_ERROR(ProblemsStatus(problems, locations));
   if (!sweep->has_larger_is_better()) {
     sweep->set_larger_is_better(LargerIsBetter(sweep->metric(), base));

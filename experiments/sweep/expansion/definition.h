@@ -34,7 +34,7 @@ struct SweepDefinition {
   SweepOrigin origin;
   std::vector<RecipeUse> recipe_uses;
   StoredRuns stored_runs;                  // of the directory in which the sweep is resumed
-  std::vector<std::string> upgrade_notes;  // on deprecated fields in --set
+  std::vector<std::string> upgrade_notes;  // on fields that --set drops
   std::shared_ptr<Preflight> preflight = std::make_shared<Preflight>();  // of all its stages
 };
 

@@ -65,7 +65,7 @@ TEST(ExpansionTest, WithoutAxesTheBaseRuns) {
 TEST(ExpansionTest, GridHasArmsOutsideAndTheLastAxisFastest) {
   const Expansion expansion = Expanded(R"(
     arm { name: "a" }
-    arm { label: "b" set: "optimizer.config.momentum=0" }
+    arm { name: "b" set: "optimizer.config.momentum=0" }
     axis { path: "workers" values: "2" values: "4" }
     axis { path: "optimizer.config.lr" values: "0.1" values: "0.2" })");
   EXPECT_THAT(expansion.columns, ElementsAre("arm", "workers", "optimizer.config.lr"));

@@ -53,7 +53,7 @@ absl::StatusOr<double> GradientNorm(const Plan& plan, Collectives* replicas, Mod
         StreamKey(plan.config.seed(), Purpose::kDropout, /*worker=*/-1, examples[begin]);
     RETURN_IF_ERROR(plan.dataset->Read(
         Split::kTrain, absl::MakeConstSpan(examples).subspan(begin, end - begin), stream, &batch));
-    ASSIGN_OR_RETURN(const StepResult result,
+    ASSIGN_OR_RETURN(const Forwarded result,
                      model->ForwardBackward(batch, stream, [](int) { return absl::OkStatus(); }));
     ops::Axpy(static_cast<double>(result.targets), of_batch.buffer(), sum.buffer());
     targets += static_cast<double>(result.targets);

@@ -57,7 +57,7 @@ class ModuleComparison {
   absl::Status Step(int step) {
     const uint64_t stream = StreamKey(plan_.config.seed(), Purpose::kDropout, /*worker=*/0, step);
     RETURN_IF_ERROR(Read(step));
-    ASSIGN_OR_RETURN(const StepResult result,
+    ASSIGN_OR_RETURN(const Forwarded result,
                      model_->ForwardBackward(batch_, stream, [](int) { return absl::OkStatus(); }));
     double loss = 0;
     ops::Convert(result.values, AsBuffer(absl::MakeSpan(&loss, 1)));

@@ -435,13 +435,13 @@ class LocalSgd {
  public:
   static absl::StatusOr<std::unique_ptr<Algorithm>> Create(const LocalSgdConfig& config,
                                                            const Algorithm::Context&) {
-    if (config.average_parameters() || config.has_local_steps()) {
+    if (config.average_parameters()) {
       if (config.start_step() > 0) {
         return absl::InvalidArgumentError(
-            "algorithm \"local_sgd\": start_step goes with neither average_parameters nor "
-            "local_steps; leave these out");
+            "algorithm \"local_sgd\": start_step does not go with average_parameters; leave that "
+            "out");
       }
-      return CreateParameterAverage(config.local_steps());
+      return CreateParameterAverage();
     }
     DilocoConfig plain;
     plain.set_outer_lr(1);

@@ -225,18 +225,6 @@ INSTANTIATE_TEST_SUITE_P(Diloco, AlgorithmConformanceTest, testing::ValuesIn(Cas
 INSTANTIATE_TEST_SUITE_P(Diloco, AlgorithmReferenceTest, testing::ValuesIn(Cases()),
                          AlgorithmCaseName);
 
-TEST(LocalSgd, LocalStepsHoldWithoutAnExperimentAroundIt) {
-  TestRun run;
-  run.algorithm = "local_sgd";
-  run.config = "local_steps: 3";
-  run.objective = Quadratics::Heterogeneous(4);
-  run.steps = 8;
-  const Matrix deprecated = Train(run)->x;
-  run.config = "average_parameters: true";
-  run.every_steps = 3;
-  EXPECT_TRUE(SameBits(Train(run)->x, deprecated));
-}
-
 // An exchange that lasts for some steps is state of the run.
 TEST(Diloco, DelayedExchangesKeepBitsAndSurviveARestart) {
   TestRun run;
@@ -369,11 +357,9 @@ TEST(Diloco, SaysWhatDoesNotFit) {
   EXPECT_EQ(message("diloco", "eager: true delay: 1"),
             "algorithm \"diloco\": eager is true; it goes with none of fragments, delay, blend, "
             "norm_penalty, reject_above and outer_clip_norm: leave these out");
-  EXPECT_EQ(message("local_sgd", "local_steps: 0"),
-            "algorithm \"local_sgd\": local_steps is 0; it must be at least 1");
   EXPECT_EQ(message("local_sgd", "start_step: 2 average_parameters: true"),
-            "algorithm \"local_sgd\": start_step goes with neither average_parameters nor "
-            "local_steps; leave these out");
+            "algorithm \"local_sgd\": start_step does not go with average_parameters; leave that "
+            "out");
   TestRun run;
   run.algorithm = "diloco";
   run.config = "delay: 2";

@@ -10,8 +10,6 @@ namespace {
 
 class ParameterAverage final : public AlgorithmBase, public ServerState {
  public:
-  explicit ParameterAverage(int64_t local_steps) : local_steps_(local_steps) {}
-
   AlgorithmFacts facts() const override {
     AlgorithmFacts facts;
     facts.exchange = {Moment::kBucketReady, Moment::kStepEnd};
@@ -30,17 +28,15 @@ class ParameterAverage final : public AlgorithmBase, public ServerState {
     return AlgorithmBase::Start(worker, x, g);
   }
 
-  Arrays server_state() override {
-    return local_steps_ > 0 ? Arrays() : Arrays{{"parameters", x_}};
-  }
+  Arrays server_state() override { return Arrays{{"parameters", x_}}; }
 
   absl::Status OnBucketReady(const StepInfo& info, int b) override {
     RETURN_IF_ERROR(worker().optimizer->Update(UpdateOf(info, b)));
-    return Averages(info) ? average_->Begin(info.step, b, x(b)) : absl::OkStatus();
+    return info.mixes ? average_->Begin(info.step, b, x(b)) : absl::OkStatus();
   }
 
   absl::Status OnStepEnd(const StepInfo& info) override {
-    if (!Averages(info)) return absl::OkStatus();
+    if (!info.mixes) return absl::OkStatus();
     for (int b = 0; b < buckets(); ++b) RETURN_IF_ERROR(average_->End(b));
     return absl::OkStatus();
   }
@@ -51,19 +47,12 @@ class ParameterAverage final : public AlgorithmBase, public ServerState {
   }
 
  private:
-  bool Averages(const StepInfo& info) const {
-    return local_steps_ > 0 ? (info.step + 1) % local_steps_ == 0 : info.mixes;
-  }
-
-  const int64_t local_steps_;
   Buffer x_;
   std::unique_ptr<ExactAverage> average_;
 };
 
 }  // namespace
 
-std::unique_ptr<Algorithm> CreateParameterAverage(int64_t local_steps) {
-  return std::make_unique<ParameterAverage>(local_steps);
-}
+std::unique_ptr<Algorithm> CreateParameterAverage() { return std::make_unique<ParameterAverage>(); }
 
 }  // namespace starling

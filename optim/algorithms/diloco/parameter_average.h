@@ -7,16 +7,13 @@
 #ifndef OPTIM_ALGORITHMS_DILOCO_PARAMETER_AVERAGE_H_
 #define OPTIM_ALGORITHMS_DILOCO_PARAMETER_AVERAGE_H_
 
-#include <cstdint>
 #include <memory>
 
 #include "optim/algorithm.h"
 
 namespace starling {
 
-// With `local_steps` above 0 it averages after every so many steps, whatever StepInfo says. An
-// experiment moves that deprecated field to mixing.every_steps instead.
-std::unique_ptr<Algorithm> CreateParameterAverage(int64_t local_steps);
+std::unique_ptr<Algorithm> CreateParameterAverage();
 
 }  // namespace starling
 

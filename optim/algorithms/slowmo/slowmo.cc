@@ -17,7 +17,6 @@
 //
 // Traffic: one group sum of all workers in every tau-th step. State: x_0 and u, equal on all
 // workers. Takes no topology.
-#include <cstdint>
 #include <memory>
 
 #include "core/device/arena.h"
@@ -38,8 +37,7 @@ class SlowMo final : public AlgorithmBase {
     return std::make_unique<SlowMo>(config);
   }
 
-  explicit SlowMo(const SlowMoConfig& config)
-      : local_steps_(config.local_steps()), beta_(config.beta()), alpha_(config.alpha()) {}
+  explicit SlowMo(const SlowMoConfig& config) : beta_(config.beta()), alpha_(config.alpha()) {}
 
   AlgorithmFacts facts() const override {
     AlgorithmFacts facts;
@@ -66,11 +64,11 @@ class SlowMo final : public AlgorithmBase {
 
   absl::Status OnBucketReady(const StepInfo& info, int b) override {
     RETURN_IF_ERROR(worker().optimizer->Update(UpdateOf(info, b)));
-    return Averages(info) ? average_->Begin(info.step, b, x(b)) : absl::OkStatus();
+    return info.mixes ? average_->Begin(info.step, b, x(b)) : absl::OkStatus();
   }
 
   absl::Status OnStepEnd(const StepInfo& info) override {
-    if (!Averages(info)) return absl::OkStatus();
+    if (!info.mixes) return absl::OkStatus();
     for (int b = 0; b < buckets(); ++b) {
       RETURN_IF_ERROR(average_->End(b));
       const Buffer d = Part(anchor_.buffer(), b), u = Part(momentum_.buffer(), b);
@@ -93,12 +91,6 @@ class SlowMo final : public AlgorithmBase {
   }
 
  private:
-  bool Averages(const StepInfo& info) const {
-    return local_steps_ > 0 ? (info.step + 1) % local_steps_ == 0 : info.mixes;
-  }
-
-  // It is 0 in an experiment, which moves the deprecated field to mixing.every_steps.
-  const int64_t local_steps_;
   const double beta_, alpha_;
   std::unique_ptr<ExactAverage> average_;
   Arena anchor_, momentum_;  // x_0 and u

@@ -97,9 +97,6 @@ TEST(SlowMo, RangesOfItsFields) {
   const auto message = [](const char* config) {
     return std::string(CreateFromText<Algorithm>("slowmo", config).status().message());
   };
-  EXPECT_EQ(message("local_steps: 48"), "");
-  EXPECT_EQ(message("local_steps: 0"),
-            "algorithm \"slowmo\": local_steps is 0; it must be at least 1");
   EXPECT_EQ(message("beta: 1"),
             "algorithm \"slowmo\": beta is 1; it must be at least 0 and less than 1");
   EXPECT_EQ(message("alpha: 0"), "algorithm \"slowmo\": alpha is 0; it must be greater than 0");

@@ -39,7 +39,6 @@ class Sgd final : public FusedOptimizer {
         nesterov_(config.nesterov()) {}
 
   bool is_plain() const override { return momentum_ == 0; }
-  bool has_momentum() const override { return !is_plain(); }
 
  private:
   static std::vector<std::string> StateNames(const SgdConfig& config) {
