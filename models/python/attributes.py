@@ -14,7 +14,7 @@ from typing import Any
 
 import numpy
 import torch
-from starling_interpreter import generators, trust
+from starling_interpreter import generators, libraries, trust
 
 Module = Any  # torch.nn.Module
 
@@ -132,26 +132,41 @@ _PLAIN = {
     "numpy": "dtype",
     "numpy._core.multiarray": "scalar",
     "numpy.core.multiarray": "scalar",
+    "pathlib": "PosixPath PurePosixPath",
+    "pathlib._local": "PosixPath PurePosixPath",
     "torch": "Size device tensor",
     "types": "SimpleNamespace",
 }
 
 
-class _PeerUnpickler(pickle.Unpickler):
-    """Makes only tensors, arrays, plain values, and objects of the classes in `packages`."""
+def _peer_refusal(what: str, name: str) -> Exception:
+    # On a cluster, nobody prints the error of a worker that has not yet joined.
+    sys.stderr.write(
+        f"a peer's {what} holds {name}, which is no tensor, plain value or class of the "
+        "model's own files; if all peers may run code here, set STARLING_TRUST_PEERS=1\n"
+    )
+    sys.stderr.flush()
+    return pickle.UnpicklingError(f"a peer's {what} is refused")
 
-    def __init__(self, data: bytes, what: str, packages: set[str]) -> None:
+
+class _DataUnpickler(pickle.Unpickler):
+    """Makes only tensors, arrays, plain values, and objects of the user's classes.
+
+    Those are the classes of `packages`, and of all files that belong to no library.
+    """
+
+    def __init__(
+        self, data: bytes, packages: set[str], refusal: Callable[[str], Exception]
+    ) -> None:
         super().__init__(io.BytesIO(data))
-        self._what, self._packages = what, packages
+        self._packages = packages
+        self._refusal = refusal
 
-    def _refusal(self, name: str) -> Exception:
-        # On a cluster, nobody prints the error of a worker that has not yet joined.
-        sys.stderr.write(
-            f"a peer's {self._what} holds {name}, which is no tensor, plain value or class of the "
-            "model's own files; if all peers may run code here, set STARLING_TRUST_PEERS=1\n"
-        )
-        sys.stderr.flush()
-        return pickle.UnpicklingError(f"a peer's {self._what} is refused")
+    def _is_users(self, kind: type) -> bool:
+        if kind.__module__.partition(".")[0] in self._packages:
+            return True
+        file = getattr(sys.modules.get(kind.__module__), "__dict__", {}).get("__file__") or ""
+        return file.endswith(".py") and not libraries.include(file)
 
     def _attribute(self, owner: Any, name: str) -> Any:
         if isinstance(owner, enum.EnumMeta):
@@ -174,34 +189,9 @@ class _PeerUnpickler(pickle.Unpickler):
         found: Any = sys.modules.get(module)
         for word in name.split("."):
             found = getattr(found, "__dict__", {}).get(word)
-        if isinstance(found, torch.dtype) or (
-            isinstance(found, type) and found.__module__.partition(".")[0] in self._packages
-        ):
+        if isinstance(found, torch.dtype) or (isinstance(found, type) and self._is_users(found)):
             return found
         raise self._refusal(f"{module}.{name}")
-
-
-class _CheckpointUnpickler(_PeerUnpickler):
-    """Leaves to `trust` what a peer may not send."""
-
-    def _refusal(self, name: str) -> Exception:
-        return trust.refusal(self._what, name)
-
-    def _any_attribute(self, owner: Any, name: str) -> Any:
-        found = getattr(owner, name)
-        if found is not torch.tensor and not isinstance(found, enum.Enum):
-            trust.admit(self._what, name, found)
-        return found
-
-    def find_class(self, module: str, name: str) -> Any:
-        if trust.is_strict():
-            return super().find_class(module, name)
-        found = pickle.Unpickler.find_class(self, module, name)
-        try:
-            super().find_class(module, name)
-        except trust.RefusedError:
-            trust.admit(self._what, f"{module}.{name}", found)
-        return self._any_attribute if found is getattr else found
 
 
 class ExtraState:
@@ -248,10 +238,13 @@ class ExtraState:
 
     def _unpickled(self, name: str, data: bytes) -> Any:
         is_peers, data = data.startswith(_FROM_PEER), data.removeprefix(_FROM_PEER)
-        variable = "STARLING_TRUST_PEERS" if is_peers else "STARLING_TRUST_CHECKPOINTS"
-        if os.environ.get(variable) == "1" or hashlib.sha256(data).digest() in self._recent[0]:
+        is_trusted = os.environ.get("STARLING_TRUST_PEERS") == "1" if is_peers else trust.is_given()
+        if is_trusted or hashlib.sha256(data).digest() in self._recent[0]:
             return pickle.loads(data)
-        kinds = [kind for owner in self.owners.values() for kind in type(owner).__mro__]
-        packages = {kind.__module__.partition(".")[0] for kind in kinds}
+        # Other base classes do not count, since one of a library would admit all its classes.
+        kinds = [type(owner) for owner in self.owners.values()]
+        code = [*kinds, *(kind.get_extra_state for kind in kinds)]
+        packages = {one.__module__.partition(".")[0] for one in code}
         packages -= {"torch", *sys.stdlib_module_names}
-        return (_PeerUnpickler if is_peers else _CheckpointUnpickler)(data, name, packages).load()
+        refusal = functools.partial(_peer_refusal if is_peers else trust.refusal, name)
+        return _DataUnpickler(data, packages, refusal).load()

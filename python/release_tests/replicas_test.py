@@ -1,5 +1,6 @@
 """What the replicas of a worker share: the traffic of a start, and the memory of their node."""
 
+import argparse
 import contextlib
 import copy
 import os
@@ -7,6 +8,8 @@ import unittest
 from unittest import mock
 
 import apis
+import numpy
+import starling
 import start_traffic
 import torch
 import torch.distributed as dist
@@ -27,6 +30,18 @@ class StartTrafficTest(start_traffic.StartTrafficCases, unittest.TestCase):
 def outer_state(loop):
     saved = loop.optimizer.state_dict()["param_groups"][0]["starling"]
     return saved["shard 0 of 1"]["shared"]["engine"]
+
+
+class GatherTest(unittest.TestCase):
+    @workers.on(2)
+    def test_processes_exchange_data_and_no_other_objects(self):
+        group = IntraWorkerGroup(dist.group.WORLD)
+        self.assertEqual(group.gather({"rows": range(group.rank)})[1], {"rows": range(1)})
+        self.assertEqual(group.gather(numpy.int64(group.rank)), [0, 1])
+        errors = group.gather(starling.ConfigError(f"of {group.rank}"))
+        self.assertEqual([*map(repr, errors)], ["ConfigError('of 0')", "ConfigError('of 1')"])
+        with self.assertRaisesRegex(starling.RunError, "argparse.Namespace, which is no data"):
+            group.gather(argparse.Namespace())
 
 
 class NodeMemoryTest(unittest.TestCase):

@@ -62,15 +62,15 @@ class StateTest(Case):
         self.assertIn("a peer's _extra_state holds argparse.Namespace", outcome(True))
         self.assertIn("has taken", outcome(True, STARLING_TRUST_PEERS="1"))
 
-    def test_extra_state_of_any_class_is_resumed_from_the_own_disk(self):
-        self.assert_resumes({"a": Habit(f"Returning('{starling.scratch()}', True)")})
+    def test_ordinary_extra_state_is_resumed_without_trust(self):
+        self.assert_resumes({"a": Habit(f"Returning('{starling.scratch()}', False)")})
 
     def test_a_checkpoints_extra_state_is_trusted_as_far_as_the_user_says(self):
         for other, trust, loads, words in [
-            ("[Count(), torch.ones(2), numpy.ones(2)]", "0", True, None),
             ("[Count(), torch.ones(2), numpy.ones(2)]", "", True, None),
-            ("argparse.Namespace()", "", True, "holds argparse.Namespace, so it is trusted"),
-            ("argparse.Namespace()", "0", False, "holds argparse.Namespace, which is no"),
+            ("argparse.Namespace()", "", False, "holds argparse.Namespace, which is no"),
+            ("argparse.Namespace()", "yes", False, "set STARLING_TRUST_CHECKPOINTS=1"),
+            ("argparse.Namespace()", "1", True, None),
             ("os.getcwd", "", False, "holds posix.getcwd, which is no"),
             ("os.getcwd", "1", True, None),
         ]:

@@ -107,28 +107,26 @@ class AttributesTest(unittest.TestCase):
             resumed = Loop(stateful.Scratch()).load(saved).run(2).weights()
         self.assertEqual(resumed, Loop(stateful.Gossip()).run(6).weights())
 
-    def test_a_librarys_objects_load_with_a_warning_unless_the_user_has_chosen(self):
+    def test_a_librarys_objects_load_only_if_the_user_trusts_the_checkpoint(self):
         saved = Loop(Parsing()).run(2).saved()
-        with self.assertWarnsRegex(UserWarning, "Parsing holds argparse.Namespace"):
-            Loop(Parsing()).load(saved).weights()
+        refusal = "Parsing holds argparse.Namespace.*STARLING_TRUST_CHECKPOINTS=1"
+        with self.assertRaisesRegex(starling.Error, refusal):
+            Loop(Parsing()).load(saved)
         with mock.patch.dict(os.environ, STARLING_TRUST_CHECKPOINTS="1"):
-            Loop(Parsing()).load(saved).weights()
-        with mock.patch.dict(os.environ, STARLING_TRUST_CHECKPOINTS="0"):
-            Loop(stateful.Everything()).load(Loop(stateful.Everything()).run(4).saved()).weights()
-            with self.assertRaisesRegex(starling.Error, "Namespace.*TRUST_CHECKPOINTS=1"):
-                Loop(Parsing()).load(saved)
+            resumed = Loop(Parsing()).load(saved).run(2).weights()
+        self.assertEqual(resumed, Loop(Parsing()).run(4).weights())
 
-    def test_what_is_no_state_is_refused(self):
+    @mock.patch.dict(os.environ, STARLING_TRUST_CHECKPOINTS="1")
+    def test_what_is_no_state_is_refused_in_a_trusted_checkpoint_too(self):
         warnings.simplefilter("ignore")
-        for old, new, words in [
-            (b'"torch type", "torch.int8"', b'"named", "os", "getcwd"', "holds os.getcwd"),
-            (b'"torch type", "torch.int8"', b'"named", "os", "environ"', "damaged"),
-            (b"torch.int8", b"torch.load", "damaged"),
-            (b'"argparse", "Namespace"', b'"threading", "Thread"', "damaged"),
+        for old, new in [
+            (b'"torch type", "torch.int8"', b'"named", "os", "environ"'),
+            (b"torch.int8", b"torch.load"),
+            (b'"argparse", "Namespace"', b'"threading", "Thread"'),
         ]:
             saved = Loop(Parsing()).run(2).saved()
             engine_of(saved)[ENTRY] = engine_of(saved)[ENTRY].replace(old.hex(), new.hex())
-            with self.subTest(new), self.assertRaisesRegex(starling.Error, words):
+            with self.subTest(new), self.assertRaisesRegex(starling.Error, "damaged"):
                 Loop(Parsing()).load(saved)
 
     def test_damage_is_refused(self):

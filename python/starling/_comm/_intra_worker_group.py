@@ -1,11 +1,14 @@
 """Collectives among the processes of one worker."""
 
 import contextlib
+import dataclasses
 import datetime
+import io
 import pickle
+import sys
 import threading
 import time
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import torch
 import torch.distributed as dist
@@ -13,7 +16,7 @@ import torch.distributed as dist
 from starling import _torch_internals
 from starling._comm import _gloo_threads, _waits
 from starling._comm._worker_mesh import WorkerMesh
-from starling._errors import RunError
+from starling._errors import Error, RunError
 from starling._gpu import _device
 from starling._gpu._pieces import pieces
 
@@ -27,6 +30,8 @@ _CONNECT_SECONDS = 30.0  # A firewall may drop packets without an answer.
 _POLL_SECONDS = 0.2
 _SLOT_BYTES = 4096  # A value that fits is gathered in one collective, together with its size.
 _HEADER_BYTES = 8
+# A script may give its counts as NumPy's scalars.
+_PLAIN_GLOBALS = {("builtins", "range"), ("numpy", "dtype"), ("numpy.core.multiarray", "scalar")}
 
 
 def _why_no_interface() -> str:
@@ -74,6 +79,23 @@ def why_no_gloo(mesh: WorkerMesh) -> str:
         failure = max(text for _, text in answers)
         if failure or not any(is_waiting for is_waiting, _ in answers):
             return failure
+
+
+class _RecordUnpickler(pickle.Unpickler):
+    """Makes only plain values, and the package's own named tuples, dataclasses and errors."""
+
+    def find_class(self, module: str, name: str) -> Any:
+        if (module.replace("._core.", ".core."), name) in _PLAIN_GLOBALS:
+            return super().find_class(module, name)
+        if module.startswith("starling."):
+            kind = getattr(sys.modules.get(module), "__dict__", {}).get(name)
+            if (
+                isinstance(kind, type)
+                and kind.__module__ == module
+                and (issubclass(kind, tuple | Error) or dataclasses.is_dataclass(kind))
+            ):
+                return kind
+        raise RunError(f"another process of this worker has sent {module}.{name}, which is no data")
 
 
 class IntraWorkerGroup:
@@ -162,7 +184,7 @@ class IntraWorkerGroup:
         return bool(torch.cat(self._all_gather(tensor)).any())
 
     def gather(self, value: _T) -> list[_T]:
-        """Returns each process's `value`. The group must come from `on_host`."""
+        """Returns each process's plain `value`. The group must come from `on_host`."""
         if self.count == 1:
             return [value]
         pickled = pickle.dumps(value)
@@ -171,7 +193,7 @@ class IntraWorkerGroup:
         longest = max(int.from_bytes(part[:_HEADER_BYTES], "little") for part in parts)
         if _HEADER_BYTES + longest > _SLOT_BYTES:
             parts = self._gather_bytes(payload, _HEADER_BYTES + longest)
-        return [pickle.loads(part[_HEADER_BYTES:]) for part in parts]
+        return [_RecordUnpickler(io.BytesIO(part[_HEADER_BYTES:])).load() for part in parts]
 
     def _gather_bytes(self, payload: bytes, size: int) -> list[bytes]:
         padded = torch.frombuffer(bytearray(payload).ljust(size), dtype=torch.uint8)

@@ -267,8 +267,8 @@ class AttributeState:
     def _admit(self, name: str, code: object) -> None:
         from starling_interpreter import trust  # It exists once the engine has run Python.
 
-        if not self._shared.owns(code):
-            trust.admit(f"state of {self._name}", name, code)
+        if not (trust.is_given() or self._shared.owns(code)):
+            raise trust.refusal(f"state of {self._name}", name)
 
     def _changed_storages(self) -> list[str]:
         return [p for p, digest in self._digests.items() if self._storages[p].digest() != digest]
