@@ -61,17 +61,14 @@ starling_library(
 
 starling_library(
     name = "properties",
-    deps = [
-        ":notes_cc_proto",
-        "//core:version",
-    ],
+    deps = [":notes_cc_proto"],
 )
 
 starling_library(
-    name = "recipes",
+    name = "protocol",
     deps = [
         ":notes_cc_proto",
-        ":properties",
+        "//core:version",
     ],
 )
 
@@ -108,7 +105,7 @@ starling_library(
         ":membership_log",
         ":notes_cc_proto",
         ":properties",
-        ":recipes",
+        ":protocol",
         ":rollback",
         ":rules",
     ],
@@ -223,7 +220,7 @@ starling_library(
         ":membership_log",
         ":port_prober",
         ":properties",
-        ":recipes",
+        ":protocol",
         ":rules",
         ":wait_reporter",
         ":wait_times",

@@ -204,8 +204,7 @@ class AtomicCollectives::Attempt {
     return absl::AbortedError("");
   }
 
-  // All peers of the last phase have seen the same mismatch, and answer. One of an earlier release
-  // raises the alarm instead, which closes the link.
+  // All peers of the last phase have seen the same mismatch, and answer.
   absl::StatusOr<std::set<int>> FindStoppingSites() {
     const MembershipOptions& site = agent_->options();
     std::vector<int> peers;

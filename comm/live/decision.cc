@@ -13,7 +13,7 @@
 #include "comm/live/job_report.h"
 #include "comm/live/members.h"
 #include "comm/live/properties.h"
-#include "comm/live/recipes.h"
+#include "comm/live/protocol.h"
 #include "comm/live/rollback.h"
 
 namespace starling {
@@ -267,7 +267,7 @@ class Decision {
     for (const auto& [site, job_report] : job_reports_) {
       if (most == static_cast<int64_t>(job_reports_.size()) || RankOf(job_report) != best) continue;
       const int64_t fitting = absl::c_count_if(job_reports_, [&, site = site](const auto& one) {
-        return CanFollow(one.first, site) && ClosedPort(one.first, site).empty();
+        return Incompatibility(one.first, site).empty() && ClosedPort(one.first, site).empty();
       });
       if (fitting > most) {
         reference = site;
@@ -317,7 +317,10 @@ class Decision {
   std::string Incompatibility(int site, int reference) const {
     const JobReport& own = job_reports_.at(site);
     const JobReport& of_reference = job_reports_.at(reference);
-    const std::string what = own.Disagreement(of_reference, rules_);
+    std::string mismatch =
+        ProtocolMismatch(site, *own.shards[0], reference, *of_reference.shards[0]);
+    if (!mismatch.empty()) return mismatch;
+    const std::string what = own.Disagreement(of_reference);
     const std::string why = rules_.incompatibility && site != reference
                                 ? rules_.incompatibility(site, own.shards[0]->note(), reference,
                                                          of_reference.shards[0]->note())
@@ -325,13 +328,6 @@ class Decision {
     if (what.empty()) return why.empty() ? RequiredDifferences(site, reference) : why;
     return absl::StrCat("site ", site, " and site ", reference, " differ in ", what,
                         why.empty() ? "" : ": ", why);
-  }
-
-  const live::Report& FirstReportOf(int site) const { return *job_reports_.at(site).shards[0]; }
-
-  bool CanFollow(int site, int reference) const {
-    return Incompatibility(site, reference).empty() ||
-           !RecipeToAdopt(FirstReportOf(site), FirstReportOf(reference)).empty();
   }
 
   std::vector<int> Members(bool suspected) const {
@@ -400,23 +396,14 @@ class Decision {
     // Members that answered another job's alarm may have stopped long ago, with settings that
     // nobody has any more. The site applies again, and is refused if they answer that.
     const bool has_asked = slot_.alarm->by() == site && slot_.alarm->job() == job_report.job;
-    if (!entry_.starts_run() && !has_asked) return false;
-    const std::string recipe = RecipeToAdopt(FirstReportOf(site), FirstReportOf(reference));
-    if (recipe.empty()) {
-      Refuse(site, reference, refusal);
-    } else {
-      (*entry_.mutable_recipe())[job_report.job] = recipe;
-    }
+    if (entry_.starts_run() || has_asked) Refuse(site, reference, refusal);
     return false;
   }
 
   void Refuse(int site, int reference, const std::string& refusal) {
-    const auto explained = [&](const std::string& text) {
-      return ExplainRefusal(text, site, FirstReportOf(site), reference, FirstReportOf(reference));
-    };
-    (*entry_.mutable_refusal())[job_reports_.at(site).job] = explained(refusal);
+    (*entry_.mutable_refusal())[job_reports_.at(site).job] = refusal;
     const std::string theirs = Incompatibility(reference, site);
-    if (rules_.incompatibility) entry_.add_news(explained(theirs.empty() ? refusal : theirs));
+    if (rules_.incompatibility) entry_.add_news(theirs.empty() ? refusal : theirs);
   }
 
   // Returns the download that `site` can continue with, or null.
@@ -612,10 +599,9 @@ class Decision {
       }
       return entry_;
     }
-    // Sites that must change their lanes or recipe apply again at once, and all start together.
-    if (!entry_.lanes().empty() || !entry_.recipe().empty()) {
-      const char* const what = entry_.recipe().empty() ? "lanes" : "recipe";
-      entry_.set_reason(absl::StrCat("the sites take over the ", what, " of site ", reference));
+    // Sites that must change their lanes apply again at once, and all start together.
+    if (!entry_.lanes().empty()) {
+      entry_.set_reason(absl::StrCat("the sites take over the lanes of site ", reference));
       return entry_;
     }
     // If an unreachable site could not join later, all sites retry.

@@ -52,7 +52,14 @@ class DecisionTest : public testing::Test {
               const std::string& model = "a") {
     live::Report report;
     (*report.mutable_agreement())["the model"] = model;
-    Write(LogKey(1, "report", {site, absl::StrCat(job, site), 0}), "shards: 1 " + text, report);
+    const ProcessName process{site, absl::StrCat(job, site), 0};
+    Write(LogKey(1, "report", process), "shards: 1 " + text, report);
+    if (!do_probes_succeed_) return;
+    live::Greetings probes;
+    for (int other = 0; other < kMostSites; ++other) {
+      for (const char* its_job : {"j", "k"}) probes.add_open(absl::StrCat(its_job, other));
+    }
+    Write(LogKey(1, "greet0", process), "", probes);
   }
   void ReportMembers() {
     for (const int site : {0, 1, 2}) Report(site, "is_member: true promise: 10");
@@ -61,6 +68,8 @@ class DecisionTest : public testing::Test {
     return Decide(log_, 1, rules_, gone, absl::FromUnixSeconds(seconds), &pending_);
   }
 
+  static constexpr int kMostSites = 8;
+  bool do_probes_succeed_ = true;  // Otherwise the test writes their results.
   MembershipLog log_;
   ChangeRules rules_;
   PendingDecision pending_;
@@ -141,91 +150,35 @@ TEST_F(DecisionTest, ASiteThatDiffersIsRefused) {
   EXPECT_EQ(entry.refusal().at("j3"), "site 3 and site 0 differ in the model");
 }
 
-// The term "the model" stands for the method: "a" is the earlier recipe, and "b" the default.
-std::string KnownRecipes(bool may_change) {
-  return absl::StrCat("recipes { term: 'the model' ",
-                      may_change ? "adoptable: ['earlier', 'default']" : "adoptable: 'default'",
-                      " recipe { name: 'earlier' digest: 'a' }"
-                      " recipe { name: 'default' digest: 'b' } }");
+std::string WithVersion(const std::string& version, int protocol) {
+  return absl::StrCat(" property { name: 'the version of Starling' value: '", version,
+                      "' } protocol: ", protocol);
 }
 
-std::string VersionReport(const std::string& version) {
-  return absl::StrCat(" property { name: 'the version of Starling' value: '", version, "' }");
-}
-
-TEST_F(DecisionTest, AJoinerAdoptsTheRecipeOfMembersThatListNone) {
-  rules_.incompatibility = [](const auto&...) { return ""; };
+TEST_F(DecisionTest, AnotherProtocolIsRefusedWithBothVersionsAndNothingElse) {
+  rules_.incompatibility = [](const auto&...) { return "a detail"; };
   Alarm("by: 3 job: 'j3' applies: true");
-  ReportMembers();
-  Report(3, KnownRecipes(/*may_change=*/true), "j", "b");
+  for (const int site : {0, 1, 2}) Report(site, "is_member: true" + WithVersion("2.0.0", 2));
+  Report(3, WithVersion("1.0.0", 1), "j", "b");
   const live::Entry entry = After(0).value();
   EXPECT_THAT(entry.change().worker(), ElementsAre(0, 1, 2));
-  EXPECT_EQ(entry.recipe().at("j3"), "earlier");
-  EXPECT_TRUE(entry.refusal().empty());
-  EXPECT_TRUE(entry.news().empty());
+  EXPECT_EQ(entry.refusal().at("j3"),
+            "site 3 has version 1.0.0 (protocol 1) of Starling, and site 0 has version 2.0.0 "
+            "(protocol 2), which cannot train together: install the same version at all sites");
+  EXPECT_THAT(entry.news(), ElementsAre(HasSubstr("site 3 has version 1.0.0")));
 }
 
-TEST_F(DecisionTest, NobodyAdoptsTheRecipeOfMembersThatAnsweredAnotherJob) {
-  Alarm("by: 4 job: 'j4' applies: true");
-  ReportMembers();
-  Report(3, KnownRecipes(/*may_change=*/true), "j", "b");
-  Report(4, "");
-  EXPECT_TRUE(After(0).value().recipe().empty());
-}
-
-TEST_F(DecisionTest, AJoinerWhoseScriptRulesOutTheRunsRecipeHearsTheOption) {
+TEST_F(DecisionTest, VersionsWithOneProtocolTrainTogether) {
   Alarm("by: 3 job: 'j3' applies: true");
-  ReportMembers();
-  Report(3, KnownRecipes(/*may_change=*/false), "j", "b");
-  const live::Entry entry = After(0).value();
-  EXPECT_TRUE(entry.recipe().empty());
-  EXPECT_THAT(entry.refusal().at("j3"), HasSubstr(R"(Give site 3 set={"recipe": "earlier"})"));
+  for (const int site : {0, 1, 2}) Report(site, "is_member: true" + WithVersion("2.0.0", 2));
+  Report(3, WithVersion("2.0.1", 2));
+  EXPECT_THAT(After(0).value().change().worker(), ElementsAre(0, 1, 2, 3));
 }
 
-TEST_F(DecisionTest, AJoinerThatIsAheadKeepsItsRecipe) {
-  Alarm("by: 3 job: 'j3' applies: true");
-  ReportMembers();
-  Report(3, "step: 50 " + KnownRecipes(/*may_change=*/true), "j", "b");
-  const live::Entry entry = After(0).value();
-  EXPECT_TRUE(entry.recipe().empty());
-  EXPECT_THAT(entry.refusal().at("j3"), HasSubstr("(default against earlier)"));
-}
-
-TEST_F(DecisionTest, AtAStartTheSiteThatCannotChangeGivesItsRecipeToAll) {
-  Alarm("by: 0 job: 'k0' applies: true");
-  for (const int site : {0, 1}) Report(site, KnownRecipes(/*may_change=*/true), "k", "b");
-  Report(2, "", "k", "a");
-  const live::Entry entry = After(0).value();
-  EXPECT_TRUE(entry.change().worker().empty());
-  EXPECT_EQ(entry.recipe().at("k0"), "earlier");
-  EXPECT_EQ(entry.recipe().at("k1"), "earlier");
-  EXPECT_TRUE(entry.refusal().empty());
-}
-
-TEST_F(DecisionTest, ARefusalForTheRecipeNamesBothVersionsAndTheOption) {
-  rules_.incompatibility = [](const auto&...) { return ""; };
-  Alarm("by: 3 job: 'j3' applies: true");
-  const std::string member = "is_member: true " + KnownRecipes(true) + VersionReport("0.7.0");
-  for (const int site : {0, 1, 2}) Report(site, member, "j", "b");
-  Report(3, VersionReport("0.5.0"), "j", "a");
-  const live::Entry entry = After(0).value();
-  const std::string& refusal = entry.refusal().at("j3");
-  EXPECT_THAT(refusal, HasSubstr("Site 3 has version 0.5.0 of Starling, and site 0 has 0.7.0"));
-  EXPECT_THAT(refusal, HasSubstr("Upgrade site 3, or begin a new run in which the sites of "
-                                 R"(version 0.7.0 have set={"recipe": "earlier"})"));
-  EXPECT_THAT(entry.news(), ElementsAre(refusal));
-}
-
-TEST_F(DecisionTest, AnyRefusalNamesTheVersionsIfTheyDiffer) {
-  Alarm("by: 3 job: 'j3' applies: true");
-  const std::string member = "is_member: true" + VersionReport("0.6.0");
-  for (const int site : {0, 1, 2}) Report(site, member, "j", "c");
-  Report(3, KnownRecipes(/*may_change=*/true) + VersionReport("0.7.0"), "j", "b");
-  const live::Entry entry = After(0).value();
-  EXPECT_TRUE(entry.recipe().empty());
-  EXPECT_THAT(entry.refusal().at("j3"),
-              HasSubstr("differ in the model. Site 3 has version 0.7.0 of Starling, and site 0 "
-                        "has 0.6.0"));
+TEST_F(DecisionTest, AStoredEntryWithoutARunHasItsOwnMembersAndStep) {
+  Write<live::Entry>("1.entry", "change { at_step: 9 worker: [0, 2] }");
+  EXPECT_THAT(RunAfter(log_, 1).member(), ElementsAre(0, 2));
+  EXPECT_EQ(RunAfter(log_, 1).reached(), 9);
 }
 
 TEST_F(DecisionTest, APropertyRefusesASiteOnlyIfBothRequireIt) {
@@ -481,8 +434,9 @@ TEST_F(RestartTest, AnEmptyStartOrALargerTotalFollowsTheEnd) {
 }
 
 TEST_F(RestartTest, AMemberThatNobodyReachesIsReplacedOnceItStallsTheRun) {
-  Report(2, "greets: true is_member: true address: 'c:7475:node'");
-  for (const int site : {0, 1}) RequestJoin(site, 4, "", "greets: true is_shut_out: true");
+  do_probes_succeed_ = false;
+  Report(2, "is_member: true address: 'c:7475:node'");
+  for (const int site : {0, 1}) RequestJoin(site, 4, "", "is_shut_out: true");
   Greet(0, "k0", "open: 'k1' closed: 'j2'");
   Greet(1, "k1", "open: 'k0' closed: 'j2'");
   EXPECT_FALSE(After(0));

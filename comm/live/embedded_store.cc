@@ -312,10 +312,8 @@ class StoreClient final : public WriteOnceStore {
       unconfirmed_.erase(key);
     }
     if (answer.is_whole() && !unconfirmed_.empty()) Send(socket, unconfirmed_);
-    // The server of an earlier release answers with all keys.
-    const bool skips = !has_notified_ && listener_.log_prefix;
     has_notified_ = true;
-    listener_.on_keys(skips ? RecentKeys(keys, *listener_.log_prefix) : keys);
+    listener_.on_keys(keys);
   }
 
   const std::string place_;

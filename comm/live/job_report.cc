@@ -39,18 +39,14 @@ bool JobReport::Equals(const JobReport& other,
   });
 }
 
-std::string JobReport::Disagreement(const JobReport& reference, const ChangeRules& rules) const {
-  if (shards[0]->greets() != reference.shards[0]->greets()) return "the version of Starling";
+std::string JobReport::Disagreement(const JobReport& reference) const {
   if (NeedsLanesOf(reference)) return "";
   // All are listed, because one difference may merely follow from another.
   std::set<std::string> all;
   const auto compare = [&](const live::Report& one, const live::Report& other) {
     for (const auto& [what, value] : one.agreement()) {
       const auto found = other.agreement().find(what);
-      if (found != other.agreement().end() && found->second == value) continue;
-      if (rules.waived_terms.count(what) > 0) continue;
-      const auto description = rules.descriptions.find(what);
-      all.insert(description == rules.descriptions.end() ? what : description->second);
+      if (found == other.agreement().end() || found->second != value) all.insert(what);
     }
   };
   for (size_t shard = 0; shard < std::min(shards.size(), reference.shards.size()); ++shard) {
@@ -64,14 +60,12 @@ std::string JobReport::Disagreement(const JobReport& reference, const ChangeRule
 bool JobReport::NeedsLanesOf(const JobReport& reference) const {
   const live::Lanes& own = shards[0]->lanes();
   const live::Lanes& of_reference = reference.shards[0]->lanes();
-  const bool fits = own.settings() == of_reference.settings() ||
-                    absl::c_linear_search(own.equivalent_settings(), of_reference.settings());
+  const bool fits = own.settings() == of_reference.settings();
   return !own.settings().empty() && fits && own.count() != of_reference.count();
 }
 
 bool JobReport::HasPendingProbe(const JobReport& other) const {
-  if (site == other.site || !shards[0]->greets() || (is_member() && other.is_member()))
-    return false;
+  if (site == other.site || (is_member() && other.is_member())) return false;
   if (absl::c_linear_search(slot->alarm->suspect(), other.site)) return false;
   const auto common = static_cast<int>(std::min(shards.size(), other.shards.size()));
   for (int shard = 0; shard < common; ++shard) {

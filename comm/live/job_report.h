@@ -25,7 +25,7 @@ struct JobReport {
   bool Equals(const JobReport& other, const std::string& (live::Report::*digest)() const) const;
 
   // Returns in what this site's settings differ from those of `reference`, or "".
-  std::string Disagreement(const JobReport& reference, const ChangeRules& rules) const;
+  std::string Disagreement(const JobReport& reference) const;
 
   // Returns whether it differs from `reference` only in its lanes, which it can change.
   bool NeedsLanesOf(const JobReport& reference) const;

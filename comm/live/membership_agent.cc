@@ -13,7 +13,7 @@
 #include "comm/live/change_text.h"
 #include "comm/live/job_report.h"
 #include "comm/live/properties.h"
-#include "comm/live/recipes.h"
+#include "comm/live/protocol.h"
 
 namespace starling {
 namespace {
@@ -79,11 +79,6 @@ void MembershipAgent::Abandon(const std::string& why) {
 std::optional<int> MembershipAgent::lanes_of_run() {
   const Lock lock(mutex_);
   return lanes_of_run_;
-}
-
-std::optional<std::string> MembershipAgent::recipe_of_run() {
-  const Lock lock(mutex_);
-  return recipe_of_run_;
 }
 
 void MembershipAgent::Stop() {
@@ -293,13 +288,11 @@ void MembershipAgent::SuspendAndReport(Lock* lock) {
   report.set_total(total_);
   report.set_never_idles(never_idles_);
   report.set_site_name(options_.site_name);
-  report.set_greets(true);
-  report.set_heeds_done_promise(true);
+  report.set_protocol(kSiteProtocol);
   *report.mutable_lanes() = options_.lanes;
   if (options_.name.shard == 0) {
     report.mutable_property()->Add(properties_.begin(), properties_.end());
     *report.add_property() = VersionProperty();
-    if (options_.recipes) *report.mutable_recipes() = *options_.recipes;
   }
   has_reported_ = true;
   CloseLink(lock);
@@ -359,7 +352,6 @@ void MembershipAgent::Adopt(const live::Entry& entry, Lock* lock) {
   if (is_named && has_reported_) {
     Connect(entry, lock);
     WarnOfDifferences(entry);
-    ExplainRefusalsOfOthers(entry);
   } else {
     CloseLink(lock);
   }
@@ -398,7 +390,6 @@ void MembershipAgent::Adopt(const live::Entry& entry, Lock* lock) {
   prober_.EndChange();
 }
 
-// Each site compares for itself, because a release without properties may have proposed the entry.
 void MembershipAgent::WarnOfDifferences(const live::Entry& entry) {
   const std::map<int, JobReport> reports = JobReportsOf(log_, change());
   if (options_.name.shard != 0 || reports.count(options_.name.site) == 0) return;
@@ -412,21 +403,6 @@ void MembershipAgent::WarnOfDifferences(const live::Entry& entry) {
   }
 }
 
-// An earlier release may have proposed the entry, whose news then lacks the versions and the
-// option.
-void MembershipAgent::ExplainRefusalsOfOthers(const live::Entry& entry) {
-  const std::map<int, JobReport> reports = JobReportsOf(log_, change());
-  const auto own = reports.find(options_.name.site);
-  if (options_.name.shard != 0 || own == reports.end()) return;
-  for (const auto& [site, report] : reports) {
-    const auto refusal = entry.refusal().find(report.job);
-    if (refusal == entry.refusal().end() || report.is_member()) continue;
-    const std::string explained = ExplainRefusal(refusal->second, site, *report.shards[0],
-                                                 own->first, *own->second.shards[0]);
-    if (explained != refusal->second) reporter_.Notify(explained);
-  }
-}
-
 void MembershipAgent::MoveHorizon() {
   if (change() % kSlotsBetweenHorizons != 0 || options_.name.shard != 0) return;
   std::set<int64_t> needed = {last_start_};
@@ -436,35 +412,13 @@ void MembershipAgent::MoveHorizon() {
   Put(HorizonKey(change() - kSlotsKept), absl::StrJoin(needed, " "));
 }
 
-void MembershipAgent::LeaveForRecipe(const std::string& recipe) {
-  recipe_of_run_ = recipe;
-  Fail(absl::StatusCode::kAborted, absl::StrCat("the run has the recipe ", recipe));
-}
-
-// An applicant compares for itself, because a release without recipes may have proposed the entry.
-void MembershipAgent::HandleRefusal(const live::Entry& entry, const std::string& refusal) {
-  if (role_ == Role::kMember) return Fail(absl::StatusCode::kAborted, refusal);
-  const int site = options_.name.site;
-  const int member = entry.change().worker().empty() ? -1 : entry.change().worker(0);
-  const std::map<int, JobReport> reports = JobReportsOf(log_, change() - 1);
-  if (reports.count(site) == 0 || reports.count(member) == 0) {
-    return Fail(absl::StatusCode::kInvalidArgument, refusal);
-  }
-  const live::Report& own = *reports.at(site).shards[0];
-  const live::Report& of_member = *reports.at(member).shards[0];
-  const std::string recipe = RecipeToAdopt(own, of_member);
-  if (!recipe.empty()) return LeaveForRecipe(recipe);
-  Fail(absl::StatusCode::kInvalidArgument, ExplainRefusal(refusal, site, own, member, of_member));
-}
-
 void MembershipAgent::HandleExclusion(const live::Entry& entry) {
   const int site = options_.name.site;
   const auto place = entry.place().find(site);
   if (const auto refusal = entry.refusal().find(options_.name.job);
       refusal != entry.refusal().end()) {
-    HandleRefusal(entry, refusal->second);
-  } else if (entry.recipe().count(options_.name.job) > 0) {
-    LeaveForRecipe(entry.recipe().at(options_.name.job));
+    Fail(role_ == Role::kMember ? absl::StatusCode::kAborted : absl::StatusCode::kInvalidArgument,
+         refusal->second);
   } else if (entry.lanes().count(options_.name.job) > 0) {
     lanes_of_run_ = entry.lanes().at(options_.name.job);
     Fail(absl::StatusCode::kAborted, absl::StrCat("the run has ", *lanes_of_run_, " lanes"));

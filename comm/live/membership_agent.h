@@ -73,7 +73,6 @@ struct MembershipOptions {
   live::Lanes lanes = {};
   std::string site_name = "";
   RemediesInUse remedies_in_use = {};
-  std::optional<live::Recipes> recipes = std::nullopt;
 };
 
 // Runs the membership protocol for one process. It is thread-safe, except for the methods that are
@@ -205,7 +204,6 @@ class MembershipAgent {
   void Abandon(const std::string& why);  // Fails all waits, without blocking.
   absl::Status failure();                // why this process is out of the run permanently
   std::optional<int> lanes_of_run();     // set if it failed for having other lanes than the run
-  std::optional<std::string> recipe_of_run();  // the same for the recipe
 
   // Only the training thread may call the remaining methods.
 
@@ -262,9 +260,6 @@ class MembershipAgent {
   void Adopt(const live::Entry& entry, Lock* lock);
   void Connect(const live::Entry& entry, Lock* lock);
   void HandleExclusion(const live::Entry& entry);
-  void ExplainRefusalsOfOthers(const live::Entry& entry);
-  void HandleRefusal(const live::Entry& entry, const std::string& refusal);
-  void LeaveForRecipe(const std::string& recipe);
   void WarnOfDifferences(const live::Entry& entry);
   void MoveHorizon();
   void CloseLink(Lock* lock);
@@ -306,7 +301,6 @@ class MembershipAgent {
   std::string why_failed_;
   std::string store_error_;
   std::optional<int> lanes_of_run_;
-  std::optional<std::string> recipe_of_run_;
 
   MembershipLog log_;
   bool has_log_ = false;

@@ -88,10 +88,7 @@ bool MembershipAgent::MayLeaveLaggingPeers() const {
   const auto is_from_here = [own](const Faults::Change::Join& join) { return join.donor() == own; };
   const bool have_joiners_arrived =
       applied_ == change() && counters_.ended > counters_.begun_at_change;
-  if (!have_joiners_arrived && absl::c_any_of(latest().change().join(), is_from_here)) return false;
-  return absl::c_all_of(log_.slot(change() - 1).reports, [](const auto& job) {
-    return job.second.begin()->second.heeds_done_promise();
-  });
+  return have_joiners_arrived || absl::c_none_of(latest().change().join(), is_from_here);
 }
 
 // After an alarm no peer needs this site, because all hold the results that it has used. The

@@ -9,6 +9,19 @@
 #include "absl/strings/str_split.h"
 
 namespace starling {
+namespace {
+
+// A stored entry need not record its run. It then knows only its own members and step.
+bool ParseEntry(const std::string& value, live::Entry* entry) {
+  if (value.empty() || !entry->ParseFromString(value)) return false;
+  if (!entry->has_run()) {
+    *entry->mutable_run()->mutable_member() = entry->change().worker();
+    entry->mutable_run()->set_reached(entry->change().at_step());
+  }
+  return true;
+}
+
+}  // namespace
 
 std::string LogKey(int64_t change, const char* kind) { return absl::StrCat(change, ".", kind); }
 
@@ -23,7 +36,7 @@ absl::Status MembershipLog::Add(const std::string& key, const std::string& value
   const bool names_process = words.size() == 5 && absl::SimpleAtoi(words[2], &process.site) &&
                              absl::SimpleAtoi(words[4], &process.shard);
   if (!absl::SimpleAtoi(words[0], &change) || !(names_process || words.size() == 2)) {
-    return absl::OkStatus();  // a stray file, or a key of a later release
+    return absl::OkStatus();  // a stray file
   }
   const std::string& kind = words[1];
   const auto [known, is_new] = values_.emplace(key, kind == "entry" ? value : "");
@@ -38,7 +51,7 @@ absl::Status MembershipLog::Add(const std::string& key, const std::string& value
   if (kind == "alarm") parses = slot.alarm.emplace().ParseFromString(value);
   if (kind == "busy") slot.is_busy = true;
   if (kind == "report") parses = slot.reports[job][process.shard].ParseFromString(value);
-  if (kind == "entry") parses = slot.entry.emplace().ParseFromString(value) && !value.empty();
+  if (kind == "entry") parses = ParseEntry(value, &slot.entry.emplace());
   if (kind == "fed") slot.caught_up[job].insert(process.shard);
   if (kind == "done") parses = done_[job][process.shard].ParseFromString(value);
   if (live::Greetings probe_results; names_process && absl::StartsWith(kind, "greet")) {

@@ -5,16 +5,12 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "core/version.h"
 
 namespace starling {
 namespace {
 
 std::map<std::string, live::Property> PropertiesByName(const live::Report& report) {
-  live::Property unreported_version = VersionProperty();
-  unreported_version.set_value("0.4.0 or older");
   std::map<std::string, live::Property> properties;
-  properties[unreported_version.name()] = unreported_version;
   for (const live::Property& property : report.property()) properties[property.name()] = property;
   return properties;
 }
@@ -36,18 +32,6 @@ std::optional<PropertyDifference> DifferingPart(const live::Property& own,
 }
 
 }  // namespace
-
-live::Property VersionProperty() {
-  live::Property version;
-  version.set_name("the version of Starling");
-  version.set_value(kStarlingVersion);
-  version.set_advice("install the same version at all sites");
-  return version;
-}
-
-std::string ReportedVersion(const live::Report& report) {
-  return PropertiesByName(report).at(VersionProperty().name()).value();
-}
 
 std::vector<PropertyDifference> CompareProperties(int site, const live::Report& report,
                                                   int reference, const live::Report& of_reference) {

@@ -1,5 +1,5 @@
 // Compares the properties of two sites. Unlike a term of agreement, a property may be absent, so
-// sites of different releases and frameworks can train together.
+// sites of different frameworks can train together.
 #ifndef COMM_LIVE_PROPERTIES_H_
 #define COMM_LIVE_PROPERTIES_H_
 
@@ -15,12 +15,6 @@ struct PropertyDifference {
   std::string text;
   bool is_required = false;  // by both sites
 };
-
-// Returns Starling's version, which every site reports.
-live::Property VersionProperty();
-
-// Returns the version in the report of a site's first shard.
-std::string ReportedVersion(const live::Report& report);
 
 // Takes the reports of the two sites' first shards.
 std::vector<PropertyDifference> CompareProperties(int site, const live::Report& report,

@@ -99,14 +99,8 @@ live::Run RunAfter(const MembershipLog& log, int64_t change) {
   if (change < 0) return {};
   const live::Entry& entry = *log.slot(change).entry;
   live::Run run = entry.run();
-  if (!entry.has_run()) {  // An earlier release wrote this entry.
-    *run.mutable_member() = entry.change().worker();
-    run.set_reached(entry.change().at_step());
-  }
   for (const auto& [site, place] : entry.place()) {
     for (const auto& [shard, done] : log.done({site, place.job()})) {
-      // That release did not distinguish a stop from the run's end.
-      if (!entry.has_run()) return {};
       run.set_reached(std::max(run.reached(), done.step() + 1));
       run.set_passed(std::max(run.passed(), done.step() + 1));
       if (done.is_end() && done.step() + 1 >= run.total()) run.set_ended_at(done.step() + 1);

@@ -72,14 +72,6 @@ struct ChangeRules {
   std::function<std::string(int site, const std::string& note, int reference,
                             const std::string& of_reference)>
       incompatibility = nullptr;
-
-  // The words for a key of live::Report::agreement in a refusal, where those are not the key
-  // itself.
-  std::map<std::string, std::string> descriptions = {};
-
-  // The keys of live::Report::agreement that have no effect between sites under this method. They
-  // are still reported, because sites of earlier releases compare all.
-  std::set<std::string> waived_terms = {};
 };
 
 // Returns ChangeRules::awaits_absent_sites for a run across sites, also one with fixed members.
@@ -115,7 +107,7 @@ enum class StateKind {
   kMadeAlone,   // by a site that the run has continued without
   kEmpty,       // of step 0
   kOfOtherRun,  // A run may branch off it, but never switches to it.
-  kOfRun,       // or of unknown origin, as those of releases and of `starling train` are
+  kOfRun,       // or of unknown origin, as those of `starling train` are
 };
 StateKind KindOf(const live::Report& applicant, const live::Run& run);
 

@@ -6,7 +6,6 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
 #include <tuple>
 #include <utility>
@@ -144,22 +143,6 @@ void SetProperties(MembershipAgent& agent, py::handle list) {
   agent.SetProperties(std::move(properties));
 }
 
-// Takes a Recipes of starling/_comm/_terms.py.
-live::Recipes RecipesFrom(py::handle given) {
-  using Fields =
-      std::tuple<std::map<std::string, std::string>, std::vector<std::string>, std::string>;
-  const auto [digests, adoptable, term] = given.cast<Fields>();
-  live::Recipes recipes;
-  recipes.set_term(term);
-  recipes.mutable_adoptable()->Add(adoptable.begin(), adoptable.end());
-  for (const auto& [name, digest] : digests) {
-    live::Recipes::Recipe& recipe = *recipes.add_recipe();
-    recipe.set_name(name);
-    recipe.set_digest(digest);
-  }
-  return recipes;
-}
-
 std::unique_ptr<LoopMembers> OpenSite(const std::shared_ptr<LoopPlan>& plan, int rank,
                                       py::handle handler, const py::kwargs& given) {
   SiteRequest request;
@@ -170,16 +153,10 @@ std::unique_ptr<LoopMembers> OpenSite(const std::shared_ptr<LoopPlan>& plan, int
   request.host = given["host"].cast<std::string>();
   request.program = given["program"].cast<std::vector<std::string>>();
   request.agreement = given["agreement"].cast<std::map<std::string, std::string>>();
-  request.descriptions = given["descriptions"].cast<std::map<std::string, std::string>>();
-  request.waived_terms = given["waived_terms"].cast<std::set<std::string>>();
   request.details = given["details"].cast<std::vector<std::string>>();
   request.run_name = given["run_name"].cast<std::string>();
   request.lanes.set_count(given["lanes"].cast<int>());
   request.lanes.set_settings(given["settings"].cast<std::string>());
-  for (const py::handle digest : given["equivalent_settings"]) {
-    request.lanes.add_equivalent_settings(digest.cast<std::string>());
-  }
-  if (!given["recipes"].is_none()) request.recipes = RecipesFrom(given["recipes"]);
   const auto python = std::make_shared<PythonPreemptionHandler>(handler);
   request.notify = [python](const std::string& text) {
     python->Call([&](py::handle self) { self.attr("log")(text); }).IgnoreError();
@@ -287,7 +264,6 @@ STARLING_BINDINGS(module) {
           "has_parted",
           [](MembershipAgent& agent) { return agent.origin().parting() != live::Origin::WITH_RUN; })
       .def("lanes_of_run", &MembershipAgent::lanes_of_run)
-      .def("recipe_of_run", &MembershipAgent::recipe_of_run)
       .def("abandon", &MembershipAgent::Abandon)
       .def("set_total", &MembershipAgent::SetTotal)
       .def("note_final_step", &MembershipAgent::NoteFinalStep)

@@ -68,15 +68,12 @@ absl::StatusOr<std::unique_ptr<LiveMembers>> OpenSiteMembers(const LoopPlan& pla
   options.name = {site.worker, request.job, request.shard};
   options.shards = request.shards;
   options.lanes = request.lanes;
-  options.recipes = std::move(request.recipes);
   options.rules = ChangeRules::OfSites(site.sites(), settings.min_workers,
                                        plan.config.mixing().timeout_seconds());
   options.rules.interval = plan.config.mixing().every_steps();
   options.rules.catches_up = algorithm->catch_up() != nullptr;
   if (settings.grace_seconds) options.grace = absl::Seconds(*settings.grace_seconds);
   options.gossips = plan.facts.needs_topology;
-  options.rules.descriptions = std::move(request.descriptions);
-  options.rules.waived_terms = std::move(request.waived_terms);
   options.agreement = std::move(request.agreement);
   options.agreement["min_workers"] = absl::StrCat(settings.min_workers);
   options.agreement["workers, which with a topology is by default the number of sites"] =

@@ -5,8 +5,6 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <optional>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -29,10 +27,6 @@ struct SiteRequest {
   // The fields and tensors behind `agreement`, in words, of which a refusal names one.
   std::vector<std::string> details;
 
-  // As in ChangeRules.
-  std::map<std::string, std::string> descriptions;
-  std::set<std::string> waived_terms;
-
   // As in MembershipOptions.
   std::map<std::string, std::string> agreement;
   std::function<void(const std::string&)> notify;
@@ -40,7 +34,6 @@ struct SiteRequest {
   std::function<bool()> wants_to_leave;
   std::string run_name;
   live::Lanes lanes;
-  std::optional<live::Recipes> recipes;
 };
 
 // Waits for no other site. Returns INVALID_ARGUMENT if the folder does not fit the plan.

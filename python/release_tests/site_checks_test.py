@@ -13,8 +13,6 @@ import site_jobs
 import starling
 import torch
 from apis import EVERY
-from starling._comm._terms import Term
-from starling._loop.plan._loop_plan import digest
 from workers import loss, net
 
 
@@ -164,10 +162,6 @@ class AgreementTest(unittest.TestCase):
             for number, api in enumerate(apis.APIS):
                 run.start(str(number), 1, functools.partial(site, run.folder(number), api))
             run.results("1")
-
-    def test_the_terms_keep_the_identifiers_that_release_d77703c9_sends(self):
-        released = [term.value for term in Term][:17]
-        self.assertEqual(digest(released)[:16], "e0f4419e2072bf80")
 
 
 if __name__ == "__main__":

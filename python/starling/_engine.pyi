@@ -218,12 +218,8 @@ def open_site(
     details: list[str],
     run_name: str,
     agreement: dict[str, str],
-    descriptions: dict[str, str],
-    waived_terms: set[str],
     settings: str,
-    equivalent_settings: list[str],
     lanes: int,
-    recipes: tuple[dict[str, str], tuple[str, ...], str] | None,
 ) -> LoopMembers: ...
 def replay(plan: LoopPlan, rank: int, shard: int, transport: Transport) -> LoopMembers: ...
 def recipes() -> dict[str, str]: ...

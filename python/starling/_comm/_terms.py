@@ -6,11 +6,7 @@ from typing import NamedTuple
 
 
 class Term(enum.Enum):
-    """A setting that must be equal in all workers.
-
-    The value identifies it between sites, also of different releases, so it never changes. To
-    reword a refusal, give the term an entry in DESCRIPTIONS.
-    """
+    """A setting that must be equal in all workers, in the words that follow "differ in"."""
 
     TRAINED = "the trained parameters (names, shapes, types or groups)"
     FROZEN = "the model's frozen parameters or buffers"
@@ -21,37 +17,21 @@ class Term(enum.Enum):
     BROADCAST_BUFFERS = "broadcast_buffers"
     AVERAGE_BUFFERS = "average_buffers"
     FIND_UNUSED = "find_unused_parameters"
-    LEGACY = "legacy"
-    API = "is_module"
-    STAGE = "gradients_only"
+    API = "whether they use starling.DataParallel or starling.Optimizer"
+    STAGE = "whether they are wrapping a model or making an optimizer's first step"
     LANES = "lanes"
     OFFLOAD = "offload"
     SYNC_SECONDS = "train.sync_seconds"
     SCHEDULE = (
         "the number of steps, or those that evaluate or end an epoch (sites that differ in "
         "processes, batches or data have unequal epochs: count in steps, or give all the same "
-        "steps_per_epoch=)"
+        "steps_per_epoch=, or list each site's examples per step, as in split_epochs=[64, 32])"
     )
     SCHEDULER_STRIDE = (
         "the number of processes, by which Accelerate multiplies a prepared scheduler's steps "
         "(leave the scheduler out of prepare)"
     )
 
-    @property
-    def description(self) -> str:
-        """The words that follow "differ in" in a refusal."""
-        return DESCRIPTIONS.get(self, self.value)
-
-
-DESCRIPTIONS = {
-    Term.API: "whether they use starling.DataParallel or starling.Optimizer",
-    Term.SCHEDULE: (
-        "the number of steps, or those that evaluate or end an epoch (sites that differ in "
-        "processes, batches or data have unequal epochs: count in steps, or give all the same "
-        "steps_per_epoch=, or list each site's examples per step, as in split_epochs=[64, 32])"
-    ),
-    Term.STAGE: "whether they are wrapping a model or making an optimizer's first step",
-}
 
 Agreement = dict[Term, object]
 

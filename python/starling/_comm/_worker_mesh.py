@@ -220,7 +220,7 @@ class WorkerMesh:
                 for term, value in answers[rank].items():
                     if value != answers[peer_ranks[0]][term]:
                         raise ConfigError(
-                            f"worker {worker} and worker 0 differ in {term.description}"
+                            f"worker {worker} and worker 0 differ in {term.value}"
                         )
         if len({answer[Term.METHOD] for answer in answers.values()}) > 1:
             raise ConfigError("the processes of a group differ in the method")

@@ -146,10 +146,11 @@ class ElasticMembership(Membership, Communicator):
                 f"this job has several machines; on each but the first, set {_HOST_VARIABLE} to "
                 "the name at which the other sites reach it"
             )
-        terms = exchange_layout.site_terms(self._agreement, lane.facts)
+        agreement = dict(self._agreement)
         # Only where the sites all-reduce gradients does this option add a collective between them.
-        waived = [] if lane.facts.workers_are_equal else [Term.FIND_UNUSED]
-        equivalents = [{**self._agreement, term: not self._agreement[term]} for term in waived]
+        if not lane.facts.workers_are_equal:
+            del agreement[Term.FIND_UNUSED]
+        terms = exchange_layout.site_terms(agreement, lane.facts)
         return _engine.open_site(
             lane.engine_plan,
             self._plan.worker,
@@ -163,15 +164,8 @@ class ElasticMembership(Membership, Communicator):
             details=self._details,
             run_name=self._options.run_name or "",
             agreement=terms.values,
-            descriptions={term.value: term.description for term in Term},
-            waived_terms={term.value for term in waived},
             settings=terms.digest_without_lanes,
-            equivalent_settings=[
-                exchange_layout.site_terms(agreement, lane.facts).digest_without_lanes
-                for agreement in equivalents
-            ],
             lanes=exchange_layout.count,
-            recipes=None,
         )
 
     def set_total(self, total: int) -> None:

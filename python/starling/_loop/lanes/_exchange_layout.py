@@ -162,7 +162,6 @@ class ExchangeLayout:
         values = {term.value: value for term, value in agreement.items()}
         values[Term.BUCKETS.value] = None  # They depend on the number of lanes.
         why = self._why_no_resharding or 'lanes="whole"'
-        # Like a Term's value, this key and its reasons are compared between releases.
         key = f"the number of processes or their sharding, which must be equal with {why}"
         sharding = {key: digest(self.shard_layout.signature)}
         fixed_sharding = sharding if self._why_no_resharding else ""

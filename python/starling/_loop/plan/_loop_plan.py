@@ -439,7 +439,6 @@ class Plan:
             Term.BROADCAST_BUFFERS: bool(options.broadcast_buffers),
             Term.AVERAGE_BUFFERS: bool(options.average_buffers),
             Term.FIND_UNUSED: bool(options.find_unused_parameters),
-            Term.LEGACY: bool(options.legacy),
             Term.API: options.is_module,
             Term.STAGE: options.gradients_only,
             Term.LANES: None if among_sites else options.lanes,
