@@ -1,7 +1,6 @@
 #include "cluster/interval_choice.h"
 
 #include <algorithm>
-#include <cmath>
 
 #include "cluster/exchange_costs.h"
 #include "cluster/step_speedup.h"
@@ -11,7 +10,6 @@ namespace starling {
 namespace {
 
 constexpr double kLinkHeadroom = 1.15;  // for a link whose rate varies
-constexpr double kMostCompressionShare = 0.04;
 
 // A smaller difference in speed may be noise, and an idle step takes time too.
 constexpr double kLeastSlowdown = 1.1;
@@ -67,11 +65,6 @@ struct Timing {
   int64_t delay = 1;
 };
 
-int64_t StepsFor(double ms, const IntervalProblem& problem, const Pace& pace) {
-  const double steps = std::ceil(ms / pace.step_ms);
-  return static_cast<int64_t>(std::clamp(steps, 1.0, static_cast<double>(problem.longest())));
-}
-
 // The link takes `slowdown` times as long as was measured.
 double IntervalMs(const IntervalProblem& problem, const Pace& pace, const Timing& timing,
                   double slowdown) {
@@ -100,7 +93,7 @@ double IntervalMs(const IntervalProblem& problem, const Pace& pace, const Timing
 
 // Returns what the start and the final average add to each step of the run.
 double EdgesMsPerStep(const IntervalProblem& problem, const Pace& pace) {
-  if (problem.recipe.revision < 2 || problem.job.run_steps == 0) return 0;
+  if (problem.job.run_steps == 0) return 0;
   const double exchange_ms = pace.link.Ms(problem.recipe.exchange_mb);
   return kExchangesAtEdges * exchange_ms / static_cast<double>(problem.job.run_steps);
 }
@@ -110,21 +103,8 @@ double Speedup(const IntervalProblem& problem, const Pace& pace, const Timing& t
   const auto steps = static_cast<double>(timing.interval);
   const double alone_ms = steps * problem.job.FastestStepMs();
   const double edges_ms = steps * EdgesMsPerStep(problem, pace);
-  return StepSpeedup(pace.workers, timing.interval, timing.delay, problem.job.run_steps,
-                     problem.recipe.revision) *
+  return StepSpeedup(pace.workers, timing.interval, timing.delay, problem.job.run_steps) *
          alone_ms / (IntervalMs(problem, pace, timing, slowdown) + edges_ms);
-}
-
-Timing TimingByCompressionShare(const IntervalProblem& problem, const Pace& pace) {
-  const double exchange_ms = pace.link.Ms(problem.recipe.exchange_mb);
-  const int64_t hiding = StepsFor(kLinkHeadroom * exchange_ms, problem, pace);
-  const double exposed_ms =
-      problem.recipe.compression_ms + std::max(0.0, exchange_ms - problem.job.most_overlap_ms);
-  const int64_t amortizing = StepsFor(exposed_ms / kMostCompressionShare, problem, pace);
-  const int64_t interval = std::max({problem.shortest(), hiding, amortizing});
-  if (problem.recipe.delay > 0) return {interval, std::min(problem.recipe.delay, interval)};
-  // An earlier delay costs another pass over the model, which pays only if it is much earlier.
-  return {interval, 2 * hiding < interval ? hiding : interval};
 }
 
 // Of equally good ones it takes the shortest interval, and then the shortest delay.
@@ -163,8 +143,7 @@ Pace PaceOf(const IntervalProblem& problem, const std::vector<int>& trained_step
 
 IntervalChoice ChooseTiming(const IntervalProblem& problem, const std::vector<int>& trained_steps) {
   const Pace pace = PaceOf(problem, trained_steps);
-  const Timing timing = problem.recipe.fragments > 1 ? TimingByBestSpeedup(problem, pace)
-                                                     : TimingByCompressionShare(problem, pace);
+  const Timing timing = TimingByBestSpeedup(problem, pace);
   return PredictInterval(problem.job, problem.recipe, timing.interval, timing.delay, trained_steps);
 }
 
@@ -179,7 +158,7 @@ IntervalChoice ChooseInterval(const JobMeasurement& job, const LocalSteps& recip
   for (const double step_ms : problem.job.step_ms)
     trained_steps.push_back(TrainedStepsOf(step_ms, target_ms));
   IntervalChoice choice = ChooseTiming(problem, trained_steps);
-  if (problem.recipe.fragments == 1 || trained_steps == all_steps) return choice;
+  if (trained_steps == all_steps) return choice;
   // Idling saves no time where the link or the compression sets the pace.
   const IntervalChoice without_idling = ChooseTiming(problem, all_steps);
   return without_idling.speedup >= choice.speedup ? without_idling : choice;

@@ -24,7 +24,6 @@ struct LocalSteps {
   double compression_ms = 0;  // a worker's own work in a mixing, which nothing hides
   double exchange_mb = 0;     // that a worker sends in a mixing
   int64_t fragments = 1;      // that can take turns (optim/timetable.h)
-  int revision = 2;           // of overlapped_diloco's rule, as in step_speedup.h
   int64_t delay = 0;          // These two are 0 unless the user has set them.
   int64_t interval = 0;
   double turn_ms = 0;  // the work that each turn adds to `compression_ms`, whatever it sends
@@ -39,15 +38,14 @@ struct IntervalChoice {
   double step_ms = 0;              // with the waits and the compression
   double goodput = 0;
 
-  // The time that the fastest worker alone needs for the same loss, over the time taken. From
-  // revision 2 on, that includes the start and the final average of a run whose length is known.
+  // The time that the fastest worker alone needs for the same loss, over the time taken. That
+  // includes the start and the final average of a run whose length is known.
   double speedup = 0;
 };
 
-// Takes each of the job's processes for a worker. With fragments, returns the interval and the
-// delay that have the best expected speed-up (step_speedup.h). Without, returns the shortest
-// interval that hides the exchange and spends at most 4 % of the time on compression, or else the
-// longest that is allowed. That is kLongestInterval, or a quarter of the run.
+// Takes each of the job's processes for a worker. Returns the interval and the delay that have the
+// best expected speed-up (step_speedup.h). The interval is at most kLongestInterval, and a quarter
+// of the run.
 IntervalChoice ChooseInterval(const JobMeasurement& job, const LocalSteps& recipe);
 
 // Returns the predictions for a given choice.

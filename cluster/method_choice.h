@@ -51,7 +51,7 @@ inline constexpr char kBfloat16Method[] = "all-reduce in bfloat16";
 inline constexpr char kRecipeMethod[] = "local steps";
 
 // Returns those of method="auto" in one job, in the order in which it may pass through them. It
-// estimates their processor time, and takes only the fragments and the revision from `recipe`.
+// estimates their processor time, and takes only the fragments from `recipe`.
 std::vector<MethodCandidate> CandidatesOfAuto(const JobMeasurement& job, const ModelSize& model,
                                               LocalSteps recipe);
 

@@ -17,7 +17,7 @@ struct SpeedupRow {
 
 // The means over 2 to 8 workers on IID text, from tests/peers/payoff/regimes.py. The first row is
 // the limit for long runs. The third is that of its largest model, since the tiny ones lose less to
-// the interval than larger ones do. Sites of release 0.6.0 have these rows, so they must stay.
+// the interval than larger ones do.
 constexpr SpeedupRow kSpeedupTable[] = {
     {0.5, 0.92}, {2, 0.83}, {8, 0.73}, {32, 0.53}, {128, -0.29}};
 constexpr double kTableSteps = 1024;
@@ -30,7 +30,6 @@ constexpr double kLongestMeasuredRun = 4096;
 constexpr int64_t kTurnsOfMeasuredRuns = 16;
 
 // Each further step of lateness costs as much as so many steps more in the interval.
-constexpr double kCostOfLatenessInRevision1 = 2;
 constexpr double kCostOfLateness = 4;
 
 // Lateness also limits the outer momentum. The worth falls with this power of the lost gain.
@@ -42,7 +41,7 @@ constexpr double kHighestRatio = 1.2;
 constexpr double kLowestRatio = 0.95;
 constexpr double kExponentOfLowestRatio = -0.2;  // on the workers
 
-// These are fitted to the runs of revision 2 with up to 16 workers (README.md). Each worker beyond
+// These are fitted to runs with up to 16 workers (README.md). Each worker beyond
 // the third adds an overhead, which has a fixed part and one that grows with the interval.
 constexpr double kMostWorkersWithoutOverhead = 3;
 constexpr double kFixedOverhead = 0.06;
@@ -60,12 +59,11 @@ double ExponentAt(double interval) {
 }
 
 // Returns the interval that loses as much in a measured run.
-double EffectiveInterval(int64_t interval, int64_t delay, int64_t run_steps,
-                         double cost_of_lateness) {
+double EffectiveInterval(int64_t interval, int64_t delay, int64_t run_steps) {
   const int64_t usual_delay = (interval + kTurnsOfMeasuredRuns - 1) / kTurnsOfMeasuredRuns;
   const auto lateness = static_cast<double>(std::max<int64_t>(delay - usual_delay, 0));
   const double steps = run_steps > 0 ? static_cast<double>(run_steps) : kTableSteps;
-  const double effective_interval = (static_cast<double>(interval) + cost_of_lateness * lateness) *
+  const double effective_interval = (static_cast<double>(interval) + kCostOfLateness * lateness) *
                                     kTableSteps / std::min(steps, kLongestMeasuredRun);
   return std::max(effective_interval, kSpeedupTable[0].interval);
 }
@@ -92,12 +90,9 @@ double FactorForLostMomentum(double workers, int64_t interval, int64_t delay) {
 
 }  // namespace
 
-double StepSpeedup(double workers, int64_t interval, int64_t delay, int64_t run_steps,
-                   int revision) {
-  const double cost_of_lateness = revision < 2 ? kCostOfLatenessInRevision1 : kCostOfLateness;
-  const double effective_interval = EffectiveInterval(interval, delay, run_steps, cost_of_lateness);
+double StepSpeedup(double workers, int64_t interval, int64_t delay, int64_t run_steps) {
+  const double effective_interval = EffectiveInterval(interval, delay, run_steps);
   const double speedup = std::pow(workers, ExponentAt(effective_interval));
-  if (revision < 2) return speedup;
   return std::min(speedup, CapForManyWorkers(workers, effective_interval)) *
          FactorForLostMomentum(std::max(workers, 1.0), interval, delay);
 }

@@ -11,10 +11,8 @@ namespace starling {
 inline constexpr int kMostMeasuredWorkers = 16;
 
 // `workers` counts each by its share of the steps. A mean is applied `delay` steps after it is
-// sent. `run_steps` is 0 if the length of the run is unknown. `revision` is that of the recipe. The
-// values for revision 1 never change, because sites of release 0.6.0 must reach the same choice.
-double StepSpeedup(double workers, int64_t interval, int64_t delay, int64_t run_steps,
-                   int revision);
+// sent. `run_steps` is 0 if the length of the run is unknown.
+double StepSpeedup(double workers, int64_t interval, int64_t delay, int64_t run_steps);
 
 double StepSpeedupOfAllReduce(double workers);
 

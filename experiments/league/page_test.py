@@ -70,7 +70,7 @@ class TreeTest(unittest.TestCase):
         rows = [row for division in divisions.DIVISIONS for row in division.rows]
         there = {path.stem for path in rows[0].path.parent.iterdir()}
         # The first has no gradients, and the second only restores an earlier release's rule.
-        self.assertEqual({row.path.stem for row in rows}, there - {"dssfn", "slow_link_v1"})
+        self.assertEqual({row.path.stem for row in rows}, there - {"dssfn"})
         self.assertTrue(all(map(definition.checked, rows)))
 
     def test_rows_that_share_a_file_are_the_same(self):

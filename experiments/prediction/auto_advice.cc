@@ -66,7 +66,6 @@ absl::StatusOr<LocalSteps> LocalStepsOfRecipe(const Experiment& recipe) {
   ASSIGN_OR_RETURN(const auto config, ResolvedConfig(*info, recipe.algorithm()));
   LocalSteps steps;
   ASSIGN_OR_RETURN(steps.fragments, CountInConfig(*config, "fragments"));
-  ASSIGN_OR_RETURN(steps.revision, CountInConfig(*config, "revision"));
   return steps;
 }
 

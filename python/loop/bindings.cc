@@ -289,7 +289,9 @@ STARLING_BINDINGS(module) {
       .def("check_same_method", [](const LoopPlan& plan, const std::string& saved) {
         std::set<std::string> ignored;
         if (plan.replicated) ignored.insert("mixing.precision");
-        if (plan.has_overlap_control) ignored = {"mixing.every_steps", "algorithm.config.delay"};
+        if (plan.has_overlap_control) {
+          ignored = {"mixing.every_steps", "mixing.memory", "algorithm.config.delay"};
+        }
         InEngine([&] { return CheckSameMethod(saved, plan.config, ignored); });
       });
 

@@ -51,7 +51,6 @@ LocalSteps LocalStepsOf(py::handle given) {
   Read(given, "compression_ms", &recipe.compression_ms);
   Read(given, "exchange_mb", &recipe.exchange_mb);
   Read(given, "fragments", &recipe.fragments);
-  Read(given, "revision", &recipe.revision);
   Read(given, "delay", &recipe.delay);
   Read(given, "interval", &recipe.interval);
   Read(given, "turn_ms", &recipe.turn_ms);

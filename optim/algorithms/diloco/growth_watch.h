@@ -19,8 +19,6 @@ inline constexpr char kGrowthWarning[] =
 // warm-up does not count as growth. It changes no result, and has no state that needs saving.
 class GrowthWatch {
  public:
-  explicit GrowthWatch(bool is_revised) : is_revised_(is_revised) {}
-
   // Only some intervals are sampled, because a norm costs a pass, and on a GPU a wait.
   bool is_sampling() const { return !has_warned_ && intervals_ % kIntervalsPerSample == 0; }
   void Add(double squares) { squares_ += squares; }
@@ -45,18 +43,15 @@ class GrowthWatch {
   static constexpr int kIntervalsPerSample = 4;
   static constexpr double kToleratedGrowth = 1.1;  // from one sample to the next
   static constexpr double kAlarmingGrowth = 100;
-  static constexpr double kAlarmingShareOfWeights = 0.1;
   static constexpr double kAlarmingMultipleOfEarlierWeights = 10;
 
   // The steps of an optimizer that finds its own rate, or of a policy that finds a reward, grow a
   // thousandfold too. But only a divergence outgrows the weights with which it began.
   double AlarmingNorm(double norm_of_weights) {
-    if (!is_revised_) return kAlarmingShareOfWeights * norm_of_weights;
     if (earlier_weights_ == 0) earlier_weights_ = std::max(norm_of_weights, 1.0);
     return kAlarmingMultipleOfEarlierWeights * earlier_weights_;
   }
 
-  const bool is_revised_;
   double earlier_weights_ = 0;  // their norm when the growth first showed
   int64_t intervals_ = 0;
   double squares_ = 0;

@@ -64,10 +64,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
   }
 
   explicit OverlappedDiloco(const OverlappedDilocoConfig& config)
-      : config_(config),
-        vectors_(config),
-        spikes_(config.spike_factor(), IsRevised(config)),
-        growth_(IsRevised(config)) {
+      : config_(config), vectors_(config), spikes_(config.spike_factor()) {
     timetable_.fragments = std::max(config.fragments(), 1);
     timetable_.delay = config.delay();
   }
@@ -84,7 +81,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     facts.state_is_shared = true;
     facts.takes_shards = true;
     facts.takes_tokens = true;
-    facts.stretches_messages_of_sgd = has_revised_factors();
+    facts.stretches_messages_of_sgd = config_.scale_inner_lr();
     facts.takes_norms = config_.has_reject_above();
     if (facts.takes_norms) facts.needs_same_layout = "reject_above exchanges norms";
     if (streams() || config_.row_weights()) {
@@ -252,15 +249,13 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
 
   // A weight holds for the next interval, in which a worker may meet a row of an embedding that
   // only others have had so far.
-  float LeastRowWeight() const { return IsRevised(config_) && has_mostly_embeddings_ ? 1 : 0; }
-
-  bool has_revised_factors() const { return config_.scale_inner_lr() && IsRevised(config_); }
+  float LeastRowWeight() const { return has_mostly_embeddings_ ? 1 : 0; }
 
   // Under client sampling or forged messages, the norms would not be those of the mean.
   bool has_true_norms() const { return worker().conditions == nullptr; }
   bool screens_spikes() const { return config_.spike_factor() > 0 && has_true_norms(); }
   bool watches_stability() const {
-    return has_revised_factors() && inner_is_sgd_ && has_true_norms();
+    return config_.scale_inner_lr() && inner_is_sgd_ && has_true_norms();
   }
 
   absl::Status CheckDelay(int64_t interval) const {
@@ -627,8 +622,6 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     if (streams()) RETURN_IF_ERROR(visitor->Visit("last_turn", {&unapplied_, 2, DType::kI64}));
     if (config_.scale_inner_lr()) {
       RETURN_IF_ERROR(visitor->Visit("scales", {&scales_, 2, DType::kI64}));
-    }
-    if (has_revised_factors()) {
       RETURN_IF_ERROR(visitor->Visit("decay_scale", {&decay_scale_, 1, DType::kI64}));
       RETURN_IF_ERROR(visitor->Visit("rate_halvings", {&rate_halvings_, 1, DType::kI64}));
     }
@@ -636,9 +629,9 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
                           unapplied_.end <= timetable_.fragments;
     const bool has_scales = scales_.lr > 0 && std::isfinite(scales_.lr) && scales_.momentum >= 0 &&
                             scales_.momentum < 1;
-    const bool has_revised_scales = decay_scale_ > 0 && std::isfinite(decay_scale_) &&
-                                    0 <= rate_halvings_ && rate_halvings_ <= kMostRateHalvings;
-    if (has_turn && has_scales && has_revised_scales) return absl::OkStatus();
+    const bool has_inner_scales = decay_scale_ > 0 && std::isfinite(decay_scale_) &&
+                                  0 <= rate_halvings_ && rate_halvings_ <= kMostRateHalvings;
+    if (has_turn && has_scales && has_inner_scales) return absl::OkStatus();
     return absl::InvalidArgumentError("the state is damaged: its last_turn or scales are invalid");
   }
 

@@ -51,9 +51,7 @@ OverlapFactors WithScaledLr(const OverlappedDilocoConfig& config, const OverlapS
   factors.progress_scale = config.has_progress_scale() ? config.progress_scale() : 1;
   factors.momentum = 1 - 1 / gain;
   if (setting.inner_is_sgd) {
-    const double for_small_batch = std::sqrt(std::min(workers, std::max(interval / 2, 2.0)));
-    const double for_late_mean = std::min(workers, 2 / interval);
-    factors.lr_scale = 1 / std::max({gain, for_small_batch, for_late_mean});
+    factors.lr_scale = 1 / gain;
     factors.own_share = OwnShare(config, setting, std::clamp(1.5 / interval, 0.6, 1.0));
   } else {
     const double total_gain = std::pow(workers, std::clamp(1 / interval, 0.4, 0.5));
@@ -74,7 +72,7 @@ double RootOfLoweredRate(const OverlapSetting& setting) {
   return std::sqrt(std::ldexp(1.0, -static_cast<int>(setting.rate_halvings)));
 }
 
-OverlapFactors Revised(OverlapFactors factors, const OverlapSetting& setting) {
+OverlapFactors ForMessagesAndEmbeddings(OverlapFactors factors, const OverlapSetting& setting) {
   constexpr double kMemoryExponentOfEmbeddings = 1.0 / 64;  // A row needs many one-bit messages.
   // Stretched messages lose no progress, and a residual that lingers makes momentum oscillate.
   constexpr double kMemoryExponentOfStretch = 4;
@@ -93,13 +91,12 @@ OverlapFactors Revised(OverlapFactors factors, const OverlapSetting& setting) {
 
 OverlapFactors FactorsFor(const OverlappedDilocoConfig& config, const OverlapSetting& setting) {
   if (!config.scale_inner_lr()) return WithScaledProgress(config, setting);
-  const OverlapFactors factors = WithScaledLr(config, setting);
-  return IsRevised(config) ? Revised(factors, setting) : factors;
+  return ForMessagesAndEmbeddings(WithScaledLr(config, setting), setting);
 }
 
 InnerFactors InnerFactorsFor(const OverlappedDilocoConfig& config, const OverlapSetting& setting,
                              double lr_scale, double momentum) {
-  if (!config.scale_inner_lr() || !IsRevised(config)) return {lr_scale, 1};
+  if (!config.scale_inner_lr()) return {lr_scale, 1};
   const double inverse_gain = 1 - momentum;
   if (!setting.inner_is_sgd) return {lr_scale, inverse_gain / lr_scale};
   return {inverse_gain * RootOfLoweredRate(setting), 1};

@@ -36,11 +36,6 @@ struct InnerFactors {
   double decay = 1;  // on decoupled weight decay
 };
 
-// Returns whether the config has the rules of revision 2.
-inline bool IsRevised(const built_in::OverlappedDilocoConfig& config) {
-  return config.revision() >= 2;
-}
-
 OverlapFactors FactorsFor(const built_in::OverlappedDilocoConfig& config,
                           const OverlapSetting& setting);
 

@@ -22,10 +22,8 @@
 namespace starling {
 namespace {
 
-constexpr char kFirstRevision[] =
-    "fragments: 16 scale_inner_lr: true outer_momentum: 0.6 row_weights: true";
 constexpr char kSlowLink[] =
-    "fragments: 16 scale_inner_lr: true outer_momentum: 0.6 row_weights: true revision: 2";
+    "fragments: 16 scale_inner_lr: true outer_momentum: 0.6 row_weights: true";
 
 TEST(Timetable, SendsEachFragmentOncePerIntervalAndLeavesItsDelay) {
   for (int64_t interval = 1; interval <= 40; ++interval) {
@@ -47,10 +45,10 @@ TEST(Timetable, SendsEachFragmentOncePerIntervalAndLeavesItsDelay) {
   }
 }
 
-void ExpectSameBitsAcrossBucketsEstimatesAndRestarts(const std::string& config) {
+TEST(SlowLink, KeepsItsBitsAcrossBucketsEstimatesAndRestarts) {
   TestRun run;
   run.algorithm = "overlapped_diloco";
-  run.config = config;
+  run.config = kSlowLink;
   run.optimizer = "adamw";
   run.objective = Quadratics::Heterogeneous(4);
   run.mixing.compressor = &HalvingCompressor();
@@ -66,16 +64,10 @@ void ExpectSameBitsAcrossBucketsEstimatesAndRestarts(const std::string& config) 
   }
 }
 
-TEST(SlowLink, KeepsItsBitsAcrossBucketsEstimatesAndRestarts) {
-  ExpectSameBitsAcrossBucketsEstimatesAndRestarts(kSlowLink);
-  ExpectSameBitsAcrossBucketsEstimatesAndRestarts(kFirstRevision);
-}
-
 TEST(SlowLink, GivesSgdAndDecoupledDecayTheScriptsRateInEverySetting) {
   built_in::OverlappedDilocoConfig config;
   config.set_scale_inner_lr(true);
   config.set_outer_momentum(0.6);
-  config.set_revision(2);
   Random random(1);
   for (int trial = 0; trial < 200; ++trial) {
     OverlapSetting setting;
@@ -245,13 +237,6 @@ double LimitOf(const Trial& trial) { return 15 + 10 * trial.lr; }
 TEST(SlowLink, NeverDivergesWhereAllReduceConverges) {
   for (int seed = 0; seed < Repetitions(48); ++seed) {
     const Trial trial = Draw(seed, kSlowLink);
-    EXPECT_LT(LargestOf(trial), LimitOf(trial)) << Describe(trial);
-  }
-}
-
-TEST(SlowLink, NorDoesItsFirstRevision) {
-  for (int seed = 0; seed < Repetitions(48); ++seed) {
-    const Trial trial = Draw(seed, kFirstRevision);
     EXPECT_LT(LargestOf(trial), LimitOf(trial)) << Describe(trial);
   }
 }

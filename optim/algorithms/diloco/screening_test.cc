@@ -89,6 +89,7 @@ TEST(Screening, GradientsAloneCanRejectAWorker) {
 
 TEST(SpikeWatch, ComparesWithTheWeightsUntilItHasSeenEveryFragment) {
   SpikeWatch watch(10);
+  watch.SetInnerIsSgd(true);
   watch.ExpectStepLength(1);
   watch.Accept({0.01}, {}, /*share=*/0.5);
   EXPECT_EQ(watch.GradeProgress(50, /*norm_of_weights=*/100), NormGrade::kUsual);
@@ -111,24 +112,24 @@ TEST(SpikeWatch, FollowsTheLearningRateButNoDivergence) {
   EXPECT_FALSE(watch.IsUsualProgress(5000));
 }
 
-// Returns a watch of revision 2 that has seen one interval with these norms.
-SpikeWatch RevisedAfter(double progress, double gradients, bool is_sgd) {
-  SpikeWatch watch(10, /*is_revised=*/true);
+// Returns a watch that has seen one interval with these norms.
+SpikeWatch WatchAfter(double progress, double gradients, bool is_sgd) {
+  SpikeWatch watch(10);
   watch.SetInnerIsSgd(is_sgd);
   watch.ExpectStepLength(1);
   watch.Accept({progress}, {gradients}, /*share=*/1);
   return watch;
 }
 
-TEST(RevisedSpikeWatch, TakesNoReferenceFromTurnsWithoutGradients) {
-  const SpikeWatch watch = RevisedAfter(/*progress=*/1e-5, /*gradients=*/1e-9, /*is_sgd=*/false);
+TEST(SpikeWatch, TakesNoReferenceFromTurnsWithoutGradients) {
+  const SpikeWatch watch = WatchAfter(/*progress=*/1e-5, /*gradients=*/1e-9, /*is_sgd=*/false);
   EXPECT_EQ(watch.GradeProgress(1, /*norm_of_weights=*/5), NormGrade::kUsual);
   EXPECT_EQ(watch.GradeGradients(1), NormGrade::kUsual);
   EXPECT_EQ(watch.GradeGradients(100), NormGrade::kUnusual);
 }
 
-TEST(RevisedSpikeWatch, AdmitsALevelAtItsThirdOccurrenceAndThenWatchesAgain) {
-  SpikeWatch watch = RevisedAfter(/*progress=*/0.1, /*gradients=*/0, /*is_sgd=*/true);
+TEST(SpikeWatch, AdmitsALevelAtItsThirdOccurrenceAndThenWatchesAgain) {
+  SpikeWatch watch = WatchAfter(/*progress=*/0.1, /*gradients=*/0, /*is_sgd=*/true);
   constexpr double kWeights = 100;
   EXPECT_EQ(watch.GradeProgress(5, kWeights), NormGrade::kUsual);
   for (int rejections = 0; rejections < 2; ++rejections) {
@@ -141,8 +142,8 @@ TEST(RevisedSpikeWatch, AdmitsALevelAtItsThirdOccurrenceAndThenWatchesAgain) {
   EXPECT_EQ(watch.GradeProgress(190, kWeights), NormGrade::kUnusual);
 }
 
-TEST(RevisedSpikeWatch, NeverAdmitsStepsThatDwarfTheWeights) {
-  SpikeWatch watch = RevisedAfter(/*progress=*/0.1, /*gradients=*/0, /*is_sgd=*/true);
+TEST(SpikeWatch, NeverAdmitsStepsThatDwarfTheWeights) {
+  SpikeWatch watch = WatchAfter(/*progress=*/0.1, /*gradients=*/0, /*is_sgd=*/true);
   for (int turn = 0; turn < 10; ++turn) {
     ASSERT_EQ(watch.GradeProgress(1000, /*norm_of_weights=*/100), NormGrade::kImplausible);
     watch.Reject({1000, NormGrade::kImplausible}, {});

@@ -60,15 +60,6 @@ bool SpikeWatch::IsUsualProgress(double norm) const {
 
 NormGrade SpikeWatch::GradeProgress(double norm, double norm_of_weights) const {
   if (factor_ == 0 || IsUsualProgress(norm)) return NormGrade::kUsual;
-  if (is_revised_) return GradeRevisedProgress(norm, norm_of_weights);
-  if (state_.progress.is_known()) {
-    return norm > kLargestEdit * norm_of_weights ? NormGrade::kImplausible : NormGrade::kUnusual;
-  }
-  const bool dwarfs_weights = norm_of_weights > 0 && norm > factor_ * norm_of_weights;
-  return dwarfs_weights ? NormGrade::kUnusual : NormGrade::kUsual;
-}
-
-NormGrade SpikeWatch::GradeRevisedProgress(double norm, double norm_of_weights) const {
   const double leeway = inner_is_sgd_ ? 1 : kLeewayOfNormalizedSteps;
   const double scale = leeway * std::max(norm_of_weights, 1.0);  // Weights may begin at 0.
   const bool is_known = state_.progress.is_known();
@@ -79,8 +70,7 @@ NormGrade SpikeWatch::GradeRevisedProgress(double norm, double norm_of_weights) 
 }
 
 NormGrade SpikeWatch::GradeGradients(double norm) const {
-  const double least = is_revised_ ? kOrdinaryGradients : 0;
-  const double limit = factor_ * std::max(state_.gradients.value, least);
+  const double limit = factor_ * std::max(state_.gradients.value, kOrdinaryGradients);
   if (!state_.gradients.is_known() || norm <= limit) return NormGrade::kUsual;
   const bool recurs = rejections_.gradients >= kRejectionsBeforeAdmission;
   if (norm > kImplausibleGradientFactor * limit) {
@@ -96,7 +86,6 @@ void SpikeWatch::AdmitIfRecurring(double norm, RecentMaximum* recent, int64_t* r
 }
 
 void SpikeWatch::Reject(const GradedNorm& progress, const GradedNorm& gradients) {
-  if (!is_revised_) return;
   if (progress.grade == NormGrade::kUnusual) ++rejections_.progress;
   // Some fragments of a broken worker may look merely unusual.
   if (progress.grade == NormGrade::kImplausible) rejections_.progress = 0;
@@ -118,7 +107,6 @@ void SpikeWatch::Accept(const GradedNorm& progress, const GradedNorm& gradients,
 absl::Status SpikeWatch::VisitState(StateVisitor* visitor) {
   RETURN_IF_ERROR(
       visitor->Visit("recent_norms", {&state_, sizeof(State) / sizeof(double), DType::kI64}));
-  if (!is_revised_) return absl::OkStatus();
   return visitor->Visit("recent_rejections",
                         {&rejections_, sizeof(Rejections) / sizeof(int64_t), DType::kI64});
 }

@@ -4,7 +4,7 @@
 // step of the usual length, but its second moments would then win all row weights, and stall the
 // run.
 //
-// In revision 2, a norm far above the recent ones is no spike if it is too small to do harm, or if
+// A norm far above the recent ones is no spike if it is too small to do harm, or if
 // it recurs. So rare rewards, new data and a late loss term are learned.
 #ifndef OPTIM_ALGORITHMS_DILOCO_SPIKE_WATCH_H_
 #define OPTIM_ALGORITHMS_DILOCO_SPIKE_WATCH_H_
@@ -20,8 +20,7 @@ namespace starling {
 // One worker's recent norms. All norms are extrapolated from a turn to the whole model.
 class SpikeWatch {
  public:
-  explicit SpikeWatch(double factor, bool is_revised = false)
-      : factor_(factor), is_revised_(is_revised) {}
+  explicit SpikeWatch(double factor) : factor_(factor) {}
 
   void SetInnerIsSgd(bool is_sgd) { inner_is_sgd_ = is_sgd; }
 
@@ -62,18 +61,16 @@ class SpikeWatch {
     double step_length = 0;  // for which `progress` holds
   };
 
-  // The rejections for each norm since it was last admitted. Only revision 2 counts them.
+  // The rejections for each norm since it was last admitted.
   struct Rejections {
     int64_t progress = 0;
     int64_t gradients = 0;
     int64_t was_last_for_gradients = 0;
   };
 
-  NormGrade GradeRevisedProgress(double norm, double norm_of_weights) const;
   void AdmitIfRecurring(double norm, RecentMaximum* recent, int64_t* rejections) const;
 
   const double factor_;
-  const bool is_revised_;
   bool inner_is_sgd_ = false;
   State state_;
   Rejections rejections_;

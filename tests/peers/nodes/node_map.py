@@ -209,7 +209,7 @@ def _worth_of_all_reduce(processes: int) -> float:
 
 
 def _worth_of_local_steps(workers: int, interval: int, delay: int) -> float:
-    recipe = LocalSteps(fragments=16, revision=2)
+    recipe = LocalSteps(fragments=16)
     all_steps = workers * [_engine.IDLE_PERIOD]
     return _engine.predict_interval(_free_job(workers), recipe, interval, delay, all_steps).speedup
 

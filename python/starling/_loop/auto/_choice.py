@@ -63,7 +63,6 @@ class LocalSteps:
     delay: int = 0  # These two are 0 unless the script has set them.
     interval: int = 0
     turn_ms: float = 0
-    revision: int = 2
 
     @classmethod
     def of(cls, facts: Facts) -> "LocalSteps":
