@@ -53,7 +53,6 @@ embedded_package(
         "starling/__init__.py",
         "starling/_config.py",
         "starling/_errors.py",
-        "starling/_moved.py",
         "starling/_nested.py",
         "starling/_torch_internals.py",
         "starling/_warnings.py",

@@ -11,7 +11,7 @@ import starling
 import torch
 import torch.distributed as dist
 from apis import APIS, EVERY, METHODS, Centred, Sharing, adamw, started, told, wrap
-from starling._loop.model import _hooks
+from starling._stored import _moved
 from torch import nn
 from torch.nn.parallel import DistributedDataParallel
 from workers import assert_same, flat, loss, mean, net, on, train
@@ -56,7 +56,7 @@ class ModuleTest(unittest.TestCase):
     @on(2)
     def test_pickles_of_releases_name_other_modules(self):
         model = starling.DataParallel(net(), **METHODS["diloco"])
-        model.module.register_forward_pre_hook(_hooks.BeforeForward())  # as 0f58983e left it
+        model.module.register_forward_pre_hook(_moved.BeforeForward())  # as 0f58983e left it
         saved = io.BytesIO()
         pickler = pickle.Pickler(saved, protocol=2)
         pickler.persistent_id = lambda one: id(one) if isinstance(one, torch.Tensor) else None
@@ -64,7 +64,7 @@ class ModuleTest(unittest.TestCase):
         data = saved.getvalue()
         for today, released in [
             (b"_loop._data_parallel\nDataParallel", b"_data_parallel\nDataParallel"),
-            (b"_loop.model._hooks\nBeforeForward", b"_stepper\n_BeforeForward"),
+            (b"_stored._moved\nBeforeForward", b"_stepper\n_BeforeForward"),
         ]:
             self.assertIn(today, data)
             data = data.replace(today, released)

@@ -3,8 +3,8 @@
 import importlib
 from typing import Any
 
-from starling import _moved
 from starling._errors import ConfigError, Error, RunError
+from starling._stored import _moved
 
 # Public names and their modules, which are imported on first use because torch and pandas take
 # seconds. Type checkers read __init__.pyi.

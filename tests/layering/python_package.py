@@ -11,7 +11,7 @@ import re
 ROOT = "python/starling/"
 # Its modules and folders from the ground up. Each may import its own files and those before it.
 LAYERS = """
-    _errors _warnings _engine _nested _stored _moved __init__ _config _installation _torch_internals
+    _errors _warnings _engine _nested _stored __init__ _config _installation _torch_internals
     fetch topologies _loader_workers
     _gpu _engine_callbacks _comm _plugins methods
     _loop/model _loop/plan _loop/lanes _loop/engine _loop/replicas _loop/auto

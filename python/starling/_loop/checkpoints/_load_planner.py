@@ -1,9 +1,9 @@
 """Lets torch.distributed.checkpoint load checkpoints that hold less of Starling's state, or none.
 
 That package fills in a state_dict of the running optimizer, and refuses a checkpoint that lacks one
-of its keys. But DDP and release 0f58983e saved the torch optimizer without Starling's keys, and
-other numbers of shards or workers have other keys. Leaving the keys out would lose them where they
-are saved. Only the planner sees both sides, so Starling's keys are fitted to the checkpoint there.
+of its keys. But DDP saves the torch optimizer without Starling's keys, and other numbers of shards
+or workers have other keys. Leaving the keys out would lose them where they are saved. Only the
+planner sees both sides, so Starling's keys are fitted to the checkpoint there.
 """
 
 import contextlib
@@ -18,6 +18,7 @@ import torch.distributed as dist
 from starling import _nested
 from starling._comm import _node_group
 from starling._gpu._pieces import on_host
+from starling._stored import _distributed
 
 if TYPE_CHECKING:
     from torch.distributed.checkpoint import DefaultLoadPlanner
@@ -26,7 +27,7 @@ KEY = "starling"
 ENGINE = "engine"  # the method's named tensors, in each part of a record
 ORIGIN = "origin"  # a state's run and its place there, which only sites record
 AUTO = "auto"  # the AutoSchedule of method="auto"
-LANES = "lanes"  # the number of lanes, which states from earlier releases lack
+LANES = "lanes"  # the number of lanes
 PROPERTIES = "properties"  # what a site must still have when it resumes
 EDITS = "edits"  # whether the script was seen to change the weights between steps
 STAMP = "stamp"  # what tells the record's age (_record_age.py)
@@ -284,7 +285,7 @@ class _LoadTarget:
     def _request_as_stored(self, path: _Path) -> None:
         """Asks for the stored entries, with their types and shapes, and for no others.
 
-        Another release or recipe has other state, which the resume checks once it has come.
+        The resume converts and checks them once they have come.
         """
         entries = self._value_at(path)
         for key in list(entries):
@@ -308,10 +309,7 @@ class _LoadTarget:
     def _request_record(self, path: _Path) -> None:
         """Asks for the top-level record just as the checkpoint has it, if it has one."""
         self._drop(path)
-        for name in self._stored_below(path):
-            entry_path = self._saved_metadata.planner_data[name]
-            # Flattening has dropped the record's empty dicts.
-            parent = self._value_at(path[:-1]).setdefault(KEY, {"buffers": {}})
-            for part in entry_path[len(path) : -1]:
-                parent = parent.setdefault(part, {})
-            parent[entry_path[-1]] = self._request(name, entry_path)
+        paths = {name: self._saved_metadata.planner_data[name] for name in self._stored_below(path)}
+        if paths:
+            record = _distributed.request_top_level_record(paths, len(path), self._request)
+            self._value_at(path[:-1])[KEY] = record

@@ -23,6 +23,7 @@ from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.model._parameters import local
 from starling._loop.model._shard_layout import unwrapped_name
 from starling._loop.plan import _engine_state
+from starling._stored import _records
 
 # How long a worker waits for the others' load reports before it continues without them.
 _TIMEOUT_SECONDS = 60.0
@@ -232,6 +233,8 @@ def load(
         raise RunError("load_state_dict() was called inside averaged()")
     reconciler.check_before_joining("load_state_dict()")
     record = _saved_state.for_method_of(session, record)
+    if session.plan.asked.policies.chooses_timetable:
+        record = _records.for_auto(record, session.facts.method)
     if session.facts.is_elastic and not session.facts.has_topology:
         record = {**record, "workers": session.facts.workers}  # It is only an upper bound.
     loaded = _check_record(stepper, reconciler, record)
@@ -260,7 +263,10 @@ def load(
 
     session.parameters.read()
     stepper.restart()
-    entries = record.get("engine") or {"steps": torch.tensor([record["steps"]], device="cpu")}
+    if record.get("engine"):
+        entries = _records.engine_entries(record, stepper.entries(), warns=session.mesh.is_first)
+    else:
+        entries = {"steps": torch.tensor([record["steps"]], device="cpu")}
     with session.abort_on_error():
         is_exact = not inexact_reason and loaded is not None
         kept = entries if is_exact else _engine_state.portable(entries, session.facts)

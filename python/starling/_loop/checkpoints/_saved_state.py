@@ -252,7 +252,7 @@ def state_dict(
 def _check_format(saved: object, expected: int) -> None:
     found = saved.get("format") if isinstance(saved, Mapping) else None
     if found != expected:
-        raise ConfigError(f"the state has format {found}; this release reads {expected}")
+        raise ConfigError(f"the state has format {found}; this Starling reads {expected}")
 
 
 def _record_in(in_group: Mapping[str, Any], session: Session) -> Record:

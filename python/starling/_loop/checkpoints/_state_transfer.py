@@ -154,7 +154,7 @@ def check_share(share: object, is_sent: bool) -> list[Any]:
             isinstance(shared_object, MutableMapping) or hasattr(shared_object, "load_state_dict")
         ):
             raise ConfigError(f"share takes dicts and objects with a state_dict(), not a {name}")
-        # Releases sent any object with an older torch, so there StateTransfer only warns.
+        # An older torch reads few types safely, so there StateTransfer only warns.
         refuses = is_sent and torch.__version__ >= "2.4"
         if refuses and (unsendable := _unsendable_part(_state_of(shared_object), "state")):
             raise ConfigError(
@@ -165,7 +165,7 @@ def check_share(share: object, is_sent: bool) -> list[Any]:
 
 
 class OptionalShare(abc.ABC):
-    """An object in `share` that other sites may lack, as those of another release do."""
+    """An object in `share` that other sites may lack."""
 
     @abc.abstractmethod
     def state_dict(self) -> dict[str, Any]:

@@ -7,6 +7,7 @@ from typing import Any
 
 from starling._engine import IDLE_PERIOD, count_turns
 from starling._errors import ConfigError
+from starling._stored import _records
 
 
 @dataclasses.dataclass(frozen=True)
@@ -112,7 +113,7 @@ class Hysteresis:
             bool(fields["has_sped_up"]),
             int(fields["reviews_to_speed_up"]),
             int(fields["interval"]),
-            float(fields.get("gains", 0)),
+            float(fields["gains"]),
         )
 
     @property
@@ -261,7 +262,7 @@ class AutoSchedule:
     @classmethod
     def from_text(cls, text: str) -> "AutoSchedule":
         try:
-            fields = json.loads(text)
+            fields = _records.schedule_fields(json.loads(text))
             choices = read_choices(fields["choices"])
             measures_from = fields["measures_from"]
             return cls(
@@ -273,18 +274,16 @@ class AutoSchedule:
                 int(fields["measured_delay"]),
                 float(fields["message_steps"]),
                 int(fields["interval_begin"]),
-                # Version 0.5.0 has saved none of the rest.
-                float(fields.get("latency_ms", 0)),
-                float(fields.get("first_transfer_ms", 0)),
-                float(fields.get("transfer_ms", 0)),
-                Hysteresis.from_dict(fields.get("hysteresis", vars(Hysteresis()))),
-                int(fields.get("catch_up_steps", 0)),
-                int(fields.get("catch_up_end", 0)),
-                bool(fields.get("has_evaluated")),
-                # Nor has version 0.6.0 saved these.
-                float(fields.get("single_turn_ms", 0)),
-                float(fields.get("turn_ms", 0)),
-                float(fields.get("jitter_ms", 0)),
+                float(fields["latency_ms"]),
+                float(fields["first_transfer_ms"]),
+                float(fields["transfer_ms"]),
+                Hysteresis.from_dict(fields["hysteresis"]),
+                int(fields["catch_up_steps"]),
+                int(fields["catch_up_end"]),
+                bool(fields["has_evaluated"]),
+                float(fields["single_turn_ms"]),
+                float(fields["turn_ms"]),
+                float(fields["jitter_ms"]),
             )
         except (KeyError, TypeError, ValueError, OverflowError) as error:
             raise ConfigError(f'the state of method="auto" is damaged: {error}') from error

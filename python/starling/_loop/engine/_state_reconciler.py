@@ -16,6 +16,7 @@ from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.model._bytes import copy_changes
 from starling._loop.model._parameters import Parameters, checksum, local
 from starling._loop.plan import _engine_state
+from starling._stored._checksums import is_stored_checksum
 
 
 class LoadedWeights:
@@ -145,10 +146,8 @@ class StateReconciler:
         now = checksum(parameter)
         if expected == now:
             return True
-        # The checkpoint may be from a release that rounded its checksums differently.
-        if expected in self._stored_checksums and math.isclose(expected, now, abs_tol=1e-6):
-            return expected == checksum(parameter, at_once=True)
-        return False
+        is_stored = expected in self._stored_checksums
+        return is_stored and is_stored_checksum(expected, now, local(parameter))
 
     def is_due(self) -> bool:
         """Returns whether the workers need a collective call before the next step."""

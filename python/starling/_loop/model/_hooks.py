@@ -48,17 +48,14 @@ def keep_alive(module: torch.nn.Module, value: object) -> RemovableHandle:
 
 
 class BeforeForward:
-    """A forward pre-hook that runs a callback in training mode, if gradients are enabled.
+    """A forward pre-hook that runs a callback in training mode, if gradients are enabled."""
 
-    Modules that release 0f58983e has pickled hold one that does nothing.
-    """
-
-    def __init__(self, call: Callable[[], None] | None = None, optional: bool = False) -> None:
-        self._call = call and not_compiled(call)
+    def __init__(self, call: Callable[[], None], optional: bool = False) -> None:
+        self._call = not_compiled(call)
         self._optional = optional and hasattr(torch, "compiler")
 
     def __call__(self, module: torch.nn.Module, _: object) -> None:
-        if self._call is None or (self._optional and torch.compiler.is_compiling()):
+        if self._optional and torch.compiler.is_compiling():
             return
         if module.training and torch.is_grad_enabled():
             self._call()

@@ -45,13 +45,10 @@ def local(tensor: torch.Tensor) -> torch.Tensor:
         return tensor.to_local().detach()
 
 
-def checksum(tensor: torch.Tensor, at_once: bool = False) -> float:
-    """Returns a number that changes with a tensor's values, and is linear in them.
-
-    `at_once` rounds as release 36e5f7e9 did, for which torch converts the whole tensor to float64.
-    """
+def checksum(tensor: torch.Tensor) -> float:
+    """Returns a number that changes with a tensor's values, and is linear in them."""
     values = local(tensor)
-    at_once |= type(values) is not torch.Tensor or values.layout != torch.strided
+    at_once = type(values) is not torch.Tensor or values.layout != torch.strided
     max_entries = None if _device.is_gpu(values.device) else _HOST_ENTRIES
     first, *others = [values] if at_once else pieces(values, max_entries)
     total = first.sum(dtype=torch.float64)

@@ -160,7 +160,7 @@ def _compare_with_checkpoint(one: Property, saved: Mapping[str, str]) -> None:
         part = max(differing, key=lambda part: part.is_required)
         text += f", for example in {part.name}"
         is_required = part.is_required
-    else:  # Version 0.5.0 has recorded no parts, so any of them may be the cause.
+    else:  # The checkpoint lacks the part that differs, which may be any.
         is_required = all(part.is_required for part in one.parts)
     if is_required:
         raise ConfigError(f"{text}: {one.advice}")

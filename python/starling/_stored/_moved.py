@@ -10,9 +10,16 @@ _MOVED = {
     "_data_parallel": ("_loop._data_parallel", "DataParallel"),
     "_optimizer": ("_loop._optimizer", "Optimizer"),
     "_parts": ("_plugins._parts", "Algorithm Compressor Part Partition Topology"),
-    "_stepper": ("_loop.model._hooks", "_BeforeForward"),
+    "_stepper": ("_stored._moved", "_BeforeForward"),
     "_worker": ("_plugins._worker", "Gatherer Generators Messages Mixer Worker"),
 }
+
+
+class BeforeForward:
+    """The hook that does nothing, which release 0f58983e has left in pickled modules."""
+
+    def __call__(self, module: object, inputs: object) -> None:
+        pass
 
 
 def _find(module: str, classes: str, name: str) -> type:
