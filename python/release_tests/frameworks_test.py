@@ -271,7 +271,7 @@ class LightningTest(unittest.TestCase):
     @on(2)
     def test_files_beside_a_checkpoint_serve_unless_they_are_of_another_step(self):
         wanted = self.fitted("gossip")
-        if dist.get_rank() == 0:  # as release 36e5f7e9 leaves a folder before a requeue
+        if dist.get_rank() == 0:  # as version 0.3.0 leaves a folder before a requeue
             os.rename("gossip/epoch=0.ckpt", "hpc_ckpt_1.ckpt")
             os.rename("gossip/starling_workers/epoch=0.ckpt.worker1", "hpc_ckpt_1.ckpt.worker1")
         dist.barrier()

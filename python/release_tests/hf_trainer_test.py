@@ -93,7 +93,8 @@ class TrainerTest(unittest.TestCase):
             "method": "methods/gossip",
             "settings": {"eval_strategy": "steps", "eval_steps": 3},
         }
-        own = flat(trained(starling.hf.Trainer, "c", legacy=True, **method).model)
+        with mock.patch.object(starling.Optimizer, "average"):
+            own = flat(trained(starling.hf.Trainer, "c", **method).model)
         average = mean(own)
         self.assertGreater((own - average).abs().max(), 1e-4)
         first = trained(starling.hf.Trainer, "a", **method)

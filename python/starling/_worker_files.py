@@ -14,6 +14,7 @@ import torch
 from starling import _warnings
 from starling._loop._handle import has_outdated_record, replica_parts, restore_replica_parts
 from starling._loop._handle import steps_in as steps_in
+from starling._stored._lightning_files import worker_file_beside
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -83,7 +84,7 @@ def read_worker_state(file: str) -> Any:
     return torch.load(file, map_location="cpu", weights_only=True) if os.path.exists(file) else None
 
 
-def filesystem_of(path: "str | Path") -> tuple["AbstractFileSystem", str]:
+def _filesystem_of(path: "str | Path") -> tuple["AbstractFileSystem", str]:
     """Returns fsspec's file system for `path`, and the path within it."""
     import fsspec  # Lightning brings it.
 
@@ -91,6 +92,11 @@ def filesystem_of(path: "str | Path") -> tuple["AbstractFileSystem", str]:
         return fsspec.core.url_to_fs(str(path))
     except (ImportError, ValueError):  # Only the script's own CheckpointIO knows this scheme.
         return fsspec.filesystem("file"), str(path)
+
+
+def names_beside(path: "str | Path", pattern: str) -> list[str]:
+    filesystem, inner_path = _filesystem_of(path)
+    return [*map(os.path.basename, filesystem.glob(f"{os.path.dirname(inner_path)}/{pattern}"))]
 
 
 def path_of(path: "str | Path", rank: int) -> str:
@@ -104,9 +110,8 @@ def in_folder(folder: str, rank: int) -> str:
 
 
 def _existing_paths(path: "str | Path", rank: int) -> list[str]:
-    # Release 36e5f7e9 wrote the second.
-    files = [path_of(path, rank), f"{path}.worker{rank}"] if rank > 0 else []
-    return [file for file in files if filesystem_of(file)[0].exists(file)]
+    files = [path_of(path, rank), worker_file_beside(path, rank)] if rank > 0 else []
+    return [file for file in files if _filesystem_of(file)[0].exists(file)]
 
 
 def save(

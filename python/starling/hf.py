@@ -25,7 +25,6 @@ from starling._loop._handle import TrainingHandle, declare_timeout, unwrapped_op
 from starling._loop._optimizer import Optimizer
 from starling._sites._elastic_loop import refuse
 from starling._sites._site import Site
-from starling.accelerate import prepare as prepare
 
 if TYPE_CHECKING:
     from torch.utils.data import DataLoader
@@ -158,7 +157,7 @@ class _StarlingCallback(transformers.TrainerCallback):
 
     def on_train_end(self, *_: object, **__: object) -> None:
         run = self._trainer.starling
-        if run is None or self._trainer._options.get("legacy"):
+        if run is None:
             return
         if not self._trainer._site_loop:
             run.average()
@@ -181,7 +180,6 @@ class Trainer(transformers.Trainer):
         set: Overrides by path, such as `{"mixing.every_steps": 100}`.
         group: "node" makes a worker of each node, with DDP inside. "process" makes one of each
             process, which is the default, except that `method="auto"` chooses its workers.
-        legacy: As for `starling.Optimizer`. `train` then leaves each worker its own model.
         site: A folder of `starling sites`. The job is then one worker, with DDP or FSDP2 inside.
             Its checkpoints hold the average only in steps that evaluate, and at the end.
         run_name: As for `starling.Optimizer`.
@@ -198,8 +196,6 @@ class Trainer(transformers.Trainer):
             It is on by default, except with `own_sampler` or `split_epochs`.
         steps_per_epoch: With `site`, the length of an epoch, for sites whose own would differ.
         own_metrics: With `site`, leaves early stopping and the best model to each site.
-        seek_streams: With `site`, makes a joiner read a stream up to the run's step, while the
-            members wait.
         check_base_model: With `site` and a PEFT model, refuses a site whose pretrained weights
             differ from the others' or from those of its checkpoint. With False it only warns.
 
@@ -224,7 +220,6 @@ class Trainer(transformers.Trainer):
         method: _config.Config,
         set: _config.Overrides | None = None,
         group: Literal["node", "process"] | None = None,
-        legacy: bool = False,
         site: str | os.PathLike[str] | None = None,
         run_name: str | None = None,
         offload: bool | None = None,
@@ -235,7 +230,6 @@ class Trainer(transformers.Trainer):
         equal_weights: bool = False,
         idle_steps: bool | None = None,
         own_metrics: bool = False,
-        seek_streams: bool = False,
         check_base_model: bool = True,
         **options: Any,
     ) -> None:
@@ -243,7 +237,6 @@ class Trainer(transformers.Trainer):
         starling_options = {
             "set": set,
             "group": group,
-            "legacy": legacy,
             "site": site,
             "run_name": run_name,
             "offload": offload,
@@ -254,7 +247,6 @@ class Trainer(transformers.Trainer):
             "steps_per_epoch": steps_per_epoch,
             "split_epochs": split_epochs,
             "own_metrics": own_metrics,
-            "seek_streams": seek_streams,
             "check_base_model": check_base_model,
         }
         self._configure_method(method, starling_options)
@@ -272,7 +264,6 @@ class Trainer(transformers.Trainer):
         if site:
             _torch_internals.require(_SITE_NEEDS, _TESTED)
             _torch_internals.expect(_SITE_EXPECTS, _TESTED)
-            refuse({"legacy": options.pop("legacy", False)})
             self._site_loop = TrainerSiteLoop(self, site)
             if checks_base_model:  # FSDP2 has not replaced the parameters yet.
                 model = self.accelerator.unwrap_model(self.model, keep_torch_compile=False)
@@ -289,8 +280,6 @@ class Trainer(transformers.Trainer):
                 'with FSDP2, leave out group="node", and set the dp_replicate_size of the '
                 "parallelism_config to the number of nodes"
             )
-        if self._options.pop("legacy", False):
-            raise ConfigError('legacy=True does not go with group="node"')
         self._wraps_model = group_of_node(self.args.device).size() > 1
 
     def _refuse_unsupported(self) -> None:
@@ -403,8 +392,6 @@ class Trainer(transformers.Trainer):
         self._start(optimizer)
         if self.optimizer is inner:
             self.optimizer = optimizer
-        elif self._options.get("legacy"):  # The torch optimizer's own step() would not mix.
-            self.optimizer.optimizer = optimizer
         return optimizer
 
     def get_batch_samples(self, *arguments: Any, **options: Any) -> Any:
@@ -516,7 +503,7 @@ class Trainer(transformers.Trainer):
             self._checkpoint_choice.protect_unreadable(self)
         with contextlib.ExitStack() as own_stack:
             # A callback may save inside an evaluation, whose average ends first.
-            if run and not (TrainingHandle(run).is_inside_averaged or self._options.get("legacy")):
+            if run and not TrainingHandle(run).is_inside_averaged:
                 stack = self._until_saved or own_stack
                 stack.enter_context(self._averaged("save_model"))
                 if TrainingHandle(run).is_inside_averaged:

@@ -3,7 +3,6 @@
 import contextlib
 import functools
 import os
-import re
 from inspect import signature
 from typing import TYPE_CHECKING, Any, cast
 
@@ -19,6 +18,7 @@ from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
 from starling._sites._sampler import check_count
 from starling._sites._site import Site
+from starling._stored import _lightning_files
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -60,25 +60,6 @@ else:
     _ShardingStrategy = pl.strategies.ParallelStrategy
 
 
-def _resolve_hpc_checkpoint(path: "str | Path") -> "str | Path":
-    """Returns the latest Slurm checkpoint if Lightning has misread its version, or else `path`.
-
-    Lightning takes a file hpc_ckpt_1.ckpt.worker2 of release 36e5f7e9 for hpc_ckpt_12.ckpt.
-    """
-    folder, requested_name = os.path.split(str(path))
-    match = re.fullmatch(r"hpc_ckpt_(\d+)\.ckpt", requested_name)
-    if not match:
-        return path
-    filesystem, inner_path = _worker_files.filesystem_of(path)
-    files = filesystem.glob(os.path.dirname(inner_path) + "/hpc_ckpt_*")
-    names = [os.path.basename(file) for file in files]
-    versions = {name: int("0" + re.sub(r"\D", "", name)) for name in names}
-    checkpoints = [name for name in names if name.endswith(".ckpt")]
-    if requested_name in checkpoints or not checkpoints or int(match[1]) != max(versions.values()):
-        return path
-    return os.path.join(folder, max(checkpoints, key=versions.__getitem__))
-
-
 def _site_of(options: dict[str, Any]) -> Site | None:
     _torch_internals.expect(_NEEDS, _TESTED)
     site = Site.from_options(options, has_epochs=True)
@@ -99,8 +80,8 @@ class Strategy(MethodStrategy, pl.strategies.DDPStrategy):
     Args:
         method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
         **options: Those of Lightning's DDPStrategy and of `starling.DataParallel`, such as `set`.
-            `site`, `own_sampler`, `split_epochs`, `steps_per_epoch`, `equal_weights`, `idle_steps`,
-            `own_metrics` and `seek_streams` are as for `starling.hf.Trainer`.
+            `site`, `own_sampler`, `split_epochs`, `steps_per_epoch`, `equal_weights`, `idle_steps`
+            and `own_metrics` are as for `starling.hf.Trainer`.
     """
 
     def __init__(self, method: _config.Config, **options: Any) -> None:
@@ -134,9 +115,10 @@ class Strategy(MethodStrategy, pl.strategies.DDPStrategy):
         self, checkpoint_path: "str | Path", *arguments: Any, **options: Any
     ) -> dict[str, Any]:
         load = super().load_checkpoint
+        names_beside = functools.partial(_worker_files.names_beside, checkpoint_path)
         return _worker_files.load(
             lambda path: load(path, *arguments, **options),
-            _resolve_hpc_checkpoint(checkpoint_path),
+            _lightning_files.intended_checkpoint(checkpoint_path, names_beside),
             self.global_rank,
         )
 

@@ -125,7 +125,6 @@ class SeekableBatches:
         self._skipping: _SkippingBatchSampler | None = None
         self._epoch_sampler = epoch_sampler
         self._generator = torch.Generator()
-        self._is_open_stream = False
         self._iterate: Callable[[Any], Iterator[Any]] = iter
         if _has_indices(loader):
             self._skipping = _SkippingBatchSampler(
@@ -168,8 +167,7 @@ class SeekableBatches:
                 part.set_epoch(epoch)
         if self._skipping is not None:
             self._skipping.skipped = skipped
-            skipped = 0
-        return itertools.islice(self._iterate(self.loader), skipped, None)
+        return self._iterate(self.loader)
 
     def _epochs(self, first: int, skipped: int) -> Iterator[Any]:
         for epoch in itertools.count(first):
@@ -185,7 +183,7 @@ class SeekableBatches:
 
         The stream then ignores `seek`. A loader with indices is left alone.
         """
-        if self._skipping is not None or site.seek_streams:
+        if self._skipping is not None:
             return
         epoch, skipped = divmod(position, self.length) if self.length else (0, position)
         batches = self._epochs(epoch, 0)
@@ -193,15 +191,14 @@ class SeekableBatches:
         _report_first_example(site, first)
         rest = itertools.islice(itertools.chain([first], batches), skipped, None)
         self.iterator: Iterator[Any] = itertools.chain([next(rest)], rest)
-        self._is_open_stream = True
 
     def seek(self, position: int) -> None:
         """Makes `iterator` an endless iterator from that batch on."""
-        if self._is_open_stream:
+        if self._skipping is None:
             return
         if self.length:
             self.iterator = self._epochs(*divmod(position, self.length))
-        else:
+        else:  # A batch sampler need not have a length.
             self.iterator = itertools.islice(self._epochs(0, 0), position, None)
 
     def close(self) -> None:

@@ -28,7 +28,6 @@ class Site:
         equal_weights: bool,
         idle_steps: bool,
         own_metrics: bool,
-        seek_streams: bool,
         split_epochs: object,
     ) -> None:
         if not isinstance(folder, str | os.PathLike):
@@ -38,7 +37,6 @@ class Site:
             "equal_weights": equal_weights,
             "idle_steps": idle_steps,
             "own_metrics": own_metrics,
-            "seek_streams": seek_streams,
         }
         for name, flag in flags.items():
             if not isinstance(flag, bool):
@@ -54,7 +52,6 @@ class Site:
         self._split_examples = 0
         self.own_sampler = own_sampler
         self.own_metrics = own_metrics
-        self.seek_streams = seek_streams
         self.steps_per_epoch = steps_per_epoch
         self._equal_weights = equal_weights
         self._idle_steps = idle_steps
@@ -69,7 +66,6 @@ class Site:
         own_sampler = options.pop("own_sampler", False)
         steps_per_epoch = options.pop("steps_per_epoch", None) if has_epochs else None
         own_metrics = options.pop("own_metrics", False) if has_epochs else False
-        seek_streams = options.pop("seek_streams", False) if has_epochs else False
         equal_weights = options.pop("equal_weights", False)
         idle_steps = options.pop("idle_steps", None)
         split_epochs = options.pop("split_epochs", None)
@@ -83,7 +79,6 @@ class Site:
                 equal_weights,
                 idle_steps,
                 own_metrics,
-                seek_streams,
                 split_epochs,
             )
         if steps_per_epoch is not None:
