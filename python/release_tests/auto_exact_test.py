@@ -235,7 +235,6 @@ class OneMachineTest(unittest.TestCase):
     @on(2)
     def test_group_process_and_the_recipes_fields_give_the_recipe(self):
         choices = [{"group": "process"}, {"set": {"mixing": {"every_steps": 3}}}]
-        choices.append({"set": {"recipe": "methods/slow_link"}})
         for api, options in itertools.product(APIS, choices):
             loop = started(api, **options)
             train(*loop[:2], range(3))

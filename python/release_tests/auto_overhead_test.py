@@ -166,12 +166,12 @@ class ExactStageTest(unittest.TestCase):
 
 
 class LocalStepsTest(unittest.TestCase):
-    def reviewed(self, recipe, contention_ms):
+    def reviewed(self, contention_ms):
         """Returns the last goodput that was printed, and the times of a step and of its turn."""
         core = FakeCore()
         core.charge(Stepper, "begin", 10)
         core.charge(Session, "measure_rows", 10)
-        settings = {"recipe": recipe, "mixing.every_steps": 1}
+        settings = {"mixing.every_steps": 1}
         with mock.patch.object(_review, "better_choice", wraps=_review.better_choice) as review:
             messages = messages_of(
                 core, 120, lambda _: core.lose_core(contention_ms, True), set=settings
@@ -182,15 +182,11 @@ class LocalStepsTest(unittest.TestCase):
 
     @on(2)
     def test_the_transports_threads_count_as_a_turns_work(self):
-        self.assertEqual(self.reviewed("methods/slow_link", 5), (100 / 125, 110, 15))
-
-    @on(2)
-    def test_revision_1_chooses_from_whole_steps_but_prints_the_same(self):
-        self.assertEqual(self.reviewed("methods/slow_link_v1", 5), (100 / 125, 115, 10))
+        self.assertEqual(self.reviewed(5), (100 / 125, 110, 15))
 
     @on(2)
     def test_native_threads_of_the_script_at_most_double_a_turns_work(self):
-        self.assertEqual(self.reviewed("methods/slow_link", 80), (170 / 200, 180, 20))
+        self.assertEqual(self.reviewed(80), (170 / 200, 180, 20))
 
 
 class BackgroundThreadClockTest(unittest.TestCase):

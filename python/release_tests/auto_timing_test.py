@@ -173,13 +173,11 @@ class ReviewTest(unittest.TestCase):
         self.assertAlmostEqual(job.recipe.turn_ms, 3)
         self.assertAlmostEqual(job.recipe.compression_ms, 10)
 
-    def test_a_report_of_revision_1_has_the_numbers_of_its_release(self):
+    def test_a_report_fits_the_numbers_of_a_turn(self):
         times = WorkerTimes(100, 100, 3, 4, 5, 1, 7, 8)
         report = _review.TimingReport(times, evaluation_ms=9, lead_ms=10, waiting_ms=11)
-        numbers = _review.ReportFormat(at_site=True, is_revised=False).to_numbers(report)
-        self.assertEqual(numbers, [9, 10, *times])
-        revised = _review.ReportFormat(at_site=True, is_revised=True)
-        self.assertEqual(revised.of_members({1: revised.to_numbers(report)}), {1: report})
+        layout = _review.ReportFormat(at_site=True)
+        self.assertEqual(layout.of_members({1: layout.to_numbers(report)}), {1: report})
 
     def test_a_goodput_that_does_not_hold_is_corrected_ever_more_rarely(self):
         printer = _report.ChoicePrinter(mock.Mock())
@@ -196,7 +194,7 @@ class ReviewTest(unittest.TestCase):
 def reference_job(**changes):
     """Two sites with 1 B parameters, steps of 3 s and a link of 500 Mbit/s."""
     times = Measurement([3000, 3000], [True, True], [0, 1], 100, ms_per_mb=16, model_mb=4000)
-    job = Job(times, LocalSteps(fragments=16, revision=2, exchange_mb=130))
+    job = Job(times, LocalSteps(fragments=16, exchange_mb=130))
     of_times = {name: changes.pop(name) for name in vars(times) if name in changes}
     return job.with_times(**of_times).with_recipe(**changes)
 

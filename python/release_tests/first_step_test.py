@@ -13,7 +13,6 @@ import torch
 from apis import APIS, adamw, told, wrap
 from fake_times import pretend
 from site_jobs import sites
-from starling._loop.auto._timing import StepTimer
 from torch.optim import lr_scheduler
 from workers import assert_same, flat, loss, net, on, train
 
@@ -172,15 +171,6 @@ class TotalTest(unittest.TestCase):
             pretend(exchange_steps=2.5)
             train(*loop[:2], itertools.islice(loop.api.steps(total), 14))
             self.assertGreater(loop.api.history["choice"][-1]["at_step"], 0)
-
-    @on(2)
-    def test_so_it_does_beside_a_release_that_sends_its_total_as_it_is(self):
-        pretend(exchange_steps=2.5)
-        measure = StepTimer._of_process
-        StepTimer._of_process = lambda timer, may_idle, _: measure(timer, may_idle, sys.maxsize)
-        loop = wrap("DataParallel", *loaded(adamw), "auto", group="process")
-        train(*loop[:2], itertools.islice(loop.api.steps(sys.maxsize), 14))
-        self.assertGreater(loop.api.history["choice"][-1]["at_step"], 0)
 
 
 class SitesTest(unittest.TestCase):

@@ -20,7 +20,6 @@ from workers import on, run
 
 STEP = 0.1  # seconds
 ROWS = 64
-RECIPE = {"recipe": "methods/slow_link"}
 
 
 class Weights(nn.Module):
@@ -80,7 +79,7 @@ def synchronize(_):
 class LinkTest(unittest.TestCase):
     @on(2)
     def test_a_wait_for_a_link_that_has_slowed_down_is_no_compression(self):
-        job = Job(0.7, set=RECIPE)
+        job = Job(0.7, group="process")
         job.train(10)
         job.set_exchange(4.2)
         job.train(80)
@@ -90,7 +89,7 @@ class LinkTest(unittest.TestCase):
 
     @on(2)
     def test_a_turn_in_every_step_leaves_the_gpu_busy(self):
-        job = Job(0.5, set=RECIPE)
+        job = Job(0.5, group="process")
         job.train(20)
         step_time = job.train(60)
         self.assertEqual(job.intervals()[-1], 1)
@@ -99,7 +98,7 @@ class LinkTest(unittest.TestCase):
     def test_it_trains_where_kernels_queue_behind_the_exchange(self):
         def work(rule):
             rule()
-            job = Job(0.5, set=RECIPE)
+            job = Job(0.5, group="process")
             job.train(40)
             job.model.average()
             self.assertLess(job.model().item(), Weights()().item())
@@ -111,7 +110,7 @@ class LinkTest(unittest.TestCase):
 class SynchronizingScriptTest(unittest.TestCase):
     @on(2)
     def test_the_lost_overlap_counts_in_the_choice_and_the_call_is_named(self):
-        job = Job(0.7, set=RECIPE)
+        job = Job(0.7, group="process")
         with told("torch.cuda.synchronize()"):
             job.train(12, after_update=synchronize)
         interval = job.intervals()[-1]
@@ -123,7 +122,7 @@ class SynchronizingScriptTest(unittest.TestCase):
 
     @on(2)
     def test_one_rank_may_begin_with_it_later_and_end_it_again(self):
-        job = Job(0.7, set=RECIPE)
+        job = Job(0.7, group="process")
         job.train(12)
         with told("torch.cuda.synchronize()"):
             job.train(90, after_update=synchronize if dist.get_rank() else lambda _: None)
@@ -133,7 +132,7 @@ class SynchronizingScriptTest(unittest.TestCase):
 
     def test_calls_that_leave_the_overlap_change_nothing(self):
         def work(habit):
-            job = Job(0.5, set=RECIPE)
+            job = Job(0.5, group="process")
             with told(None):
                 job.train(60, **habit)
             self.assertEqual(job.intervals()[-1], 1)

@@ -13,12 +13,12 @@ from torch import nn
 from workers import assert_same, mean, on
 
 
-def wrapped(net, interval, **settings):
+def wrapped(net, interval):
     """Without an interval, the worker trains alone."""
     if interval is None:
         return net
     fixed = {"mixing.every_steps": interval, "algorithm.config.delay": 1}
-    return starling.DataParallel(net, method="auto", set=fixed | settings)
+    return starling.DataParallel(net, method="auto", set=fixed)
 
 
 def train(model, optimizer, loss_in, steps):
@@ -168,9 +168,9 @@ class Prototypes(nn.Module):
 
 class CodebookTest(unittest.TestCase):
     @staticmethod
-    def before_and_after_average(order, **settings):
+    def before_and_after_average(order):
         net = Prototypes(order)
-        model = wrapped(net, 4, **settings)
+        model = wrapped(net, 4)
         optimizer = apis.adamw(model)
         torch.manual_seed(dist.get_rank())
         for _ in range(10):
@@ -191,12 +191,6 @@ class CodebookTest(unittest.TestCase):
     def test_rows_that_mean_the_same_are_averaged(self):
         with told(None):
             before, after = self.before_and_after_average(torch.arange(8))
-        assert_same(after, mean(before), 1e-6)
-
-    @on(2)
-    def test_revision_1_averages_any_rows(self):
-        order = torch.arange(8).roll(dist.get_rank())
-        before, after = self.before_and_after_average(order, recipe="methods/slow_link_v1")
         assert_same(after, mean(before), 1e-6)
 
 

@@ -129,6 +129,7 @@ class ProcessGroupTest(unittest.TestCase):
             ({"group": mesh["stage"]}, "must hold whole workers"),
             ({"site": "folder"}, "with site= the whole job"),
             ({"set": {"train.sync_seconds": 1}}, "train.sync_seconds takes no process_group"),
+            ({"set": {"algorithm.config.outer_clip_norm": 1}}, "norms of its own"),
         ]:
             with self.assertRaisesRegex(starling.ConfigError, words):
                 wrap("DataParallel", net(), None, "diloco", process_group=stage, **options)

@@ -18,7 +18,6 @@ from torch.distributed.device_mesh import init_device_mesh
 from workers import assert_same, flat, net, on, train
 
 TIMETABLES = [(1, 1), (2, 1), (4, 4), (16, 1), (16, 16), (32, 2)]  # intervals and delays
-RESTORED = {"recipe": "methods/slow_link_v1"}
 
 
 def timetable(interval, delay):
@@ -59,14 +58,6 @@ class SgdTest(unittest.TestCase):
             loop = apis.wrap(api, model, sgd, "slow_link", set=timetable(interval, delay))
             rate = rate_of_mean(loop, interval, gradient=1.0 + dist.get_rank())
             self.assertAlmostEqual(rate / 2e-4, 1, delta=0.01, msg=(interval, delay))
-
-    @on(2)
-    def test_an_option_restores_the_lower_rate_of_revision_1(self):
-        for method in "auto", "slow_link":
-            model = ones()
-            sgd = torch.optim.SGD(model.parameters(), 1e-4)
-            loop = apis.wrap("DataParallel", model, sgd, method, set=timetable(2, 1) | RESTORED)
-            self.assertAlmostEqual(rate_of_mean(loop, 2, 1.0) / 1e-4, 0.5**0.5, delta=0.01)
 
 
 class LeastSquares:

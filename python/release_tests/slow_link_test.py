@@ -5,7 +5,6 @@ import io
 import itertools
 import math
 import unittest
-import warnings
 from typing import NamedTuple
 from unittest import mock
 
@@ -13,19 +12,16 @@ import apis
 import starling
 import torch
 import torch.distributed as dist
-import torch.distributed.checkpoint as dcp
 from apis import APIS, adamw, told
 from fake_times import pretend
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from torch import nn
-from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import fully_shard
 from unequal_sites import whole
 from workers import assert_same, flat, loss, mean, net, on, train
 
 RECIPES = "slow_link", "low_bandwidth"
-EARLIER = {"recipe": "methods/low_bandwidth"}
 METHOD = {  # the recipe without compression
     "algorithm": {
         "name": "overlapped_diloco",
@@ -34,7 +30,6 @@ METHOD = {  # the recipe without compression
             "scale_inner_lr": True,
             "outer_momentum": 0.6,
             "row_weights": True,
-            "revision": 2,
         },
     },
 }
@@ -137,22 +132,19 @@ def in_plain_torch(make_optimizer, steps, interval, factors):
 class RuleTest(unittest.TestCase):
     @on(2)
     def test_it_equals_plain_pytorch_and_the_optimizer_shows_its_own_rate(self):
-        for api, (recipe, make_optimizer, interval, factors) in zip(
+        for api, (make_optimizer, interval, factors) in zip(
             itertools.cycle(APIS),
             [
-                ("slow_link", adamw, 2, Factors(1, 2**0.5, 1, 0, keeps_decay=True)),
-                ("slow_link", adamw, 32, Factors(2**-0.6, 2**-0.6, 0.75, 0.5, keeps_decay=True)),
-                ("slow_link", sgd, 2, Factors(1, 1, 0.75, 0, stretches=True)),
-                ("slow_link", sgd, 8, Factors(0.5, 0.5, 0.6, 0.5, stretches=True)),
-                ("slow_link_v1", adamw, 2, Factors(1, 2**0.5, 1, 0)),
-                ("slow_link_v1", adamw, 32, Factors(2**-0.6, 2**-0.6, 0.75, 0.5)),
-                ("slow_link_v1", sgd, 8, Factors(0.5, 0.5, 0.6, 0.5)),
+                (adamw, 2, Factors(1, 2**0.5, 1, 0, keeps_decay=True)),
+                (adamw, 32, Factors(2**-0.6, 2**-0.6, 0.75, 0.5, keeps_decay=True)),
+                (sgd, 2, Factors(1, 1, 0.75, 0, stretches=True)),
+                (sgd, 8, Factors(0.5, 0.5, 0.6, 0.5, stretches=True)),
             ],
         ):
             model = matrix(columns=1024)
             inner = make_optimizer(model)
             rate = inner.param_groups[0]["lr"]
-            loop = apis.wrap(api, model, inner, recipe, set=every(interval))
+            loop = apis.wrap(api, model, inner, "slow_link", set=every(interval))
             steps = 3 * interval + 9
             fit(*loop[:2], range(steps))
             self.assertEqual(inner.param_groups[0]["lr"], rate)
@@ -236,7 +228,6 @@ class FinalAverageTest(unittest.TestCase):
         for loop, prepare, options in [
             (self.trained(), None, {"exact": True}),
             (self.trained({"exact_average": True}), None, {}),
-            (self.trained(EARLIER), None, {}),
             (self.trained(columns=32), None, {}),
             (self.trained(), load_at_one_worker, {}),
         ]:
@@ -358,58 +349,17 @@ class AutoTest(unittest.TestCase):
                 part.load_state_dict(state)
             assert_same(train(*resumed[:2], range(step + 1, 30)), loop.model, 0)
 
-    @on(4)
-    def test_a_run_keeps_the_recipe_of_its_checkpoint_and_of_its_history(self):
-        pretend(exchange_steps=2)
-        group = init_device_mesh("cpu", (2, 2), mesh_dim_names=("workers", "pair"))["pair"]
-        for number, options in enumerate([{}, {"group": group}]):
-            loop = self.auto(EARLIER, **options)
-            train(*loop[:2], range(11))
-            state = dict(zip(("model", "optimizer"), get_state_dict(*loop[:2]), strict=True))
-            dcp.save(state, checkpoint_id=f"earlier{number}")
-            train(*loop[:2], range(11, 20))
-
-            resumed = self.auto(**options)
-            state = dict(zip(("model", "optimizer"), get_state_dict(*resumed[:2]), strict=True))
-            dcp.load(state, checkpoint_id=f"earlier{number}")
-            set_state_dict(
-                *resumed[:2], model_state_dict=state["model"], optim_state_dict=state["optimizer"]
-            )
-            assert_same(train(*resumed[:2], range(11, 20)), loop.model, 0)
-            self.assertEqual(resumed.api.history, loop.api.history)
-            replay = self.auto({"faults": loop.api.history}, **options)
-            assert_same(train(*replay[:2], range(20)), loop.model, 0)
-
     @on(2)
-    def test_a_script_that_names_the_recipe_keeps_the_revision_of_its_checkpoint(self):
-        loop = apis.started("DataParallel", "slow_link_v1")
-        train(*loop[:2], range(11))
-        states = copy.deepcopy([part.state_dict() for part in loop[:2]])
-        train(*loop[:2], range(11, 20))
-        resumed = apis.started("DataParallel", "slow_link")
-        for part, state in zip(resumed[:2], states, strict=True):
-            part.load_state_dict(state)
-        assert_same(train(*resumed[:2], range(11, 20)), loop.model, 0)
-        fresh = apis.started("DataParallel", "slow_link")
-        self.assertFalse(flat(train(*fresh[:2], range(20))).equal(flat(loop.model)))
-
-    @on(2)
-    def test_settings_of_the_earlier_rule_keep_their_result(self):
+    def test_the_constants_in_set_tune_its_recipe(self):
         pretend(exchange_steps=0.5)
-        for settings in (
-            {"algorithm.config.outer_momentum": 0.3},
-            {"algorithm": {"name": "overlapped_diloco", "config": {"own_share": 0.6}}},
-            {"algorithm.name": "diloco"},
-            EARLIER,
-        ):
-            overrides = {key: value for key, value in settings.items() if key != "recipe"}
-            with warnings.catch_warnings():
-                warnings.simplefilter("ignore")
-                loop = self.auto(settings | every(3))
-                expected = apis.started("DataParallel", "low_bandwidth", set=overrides | every(3))
-                assert_same(train(*loop[:2]), train(*expected[:2]), 0)
-        with self.assertRaisesRegex(starling.ConfigError, "the recipe of .* not 'diloco'"):
-            self.auto({"recipe": "diloco"})
+        settings = {"algorithm.config.outer_lr": 0.8, "algorithm.config.delay": 1} | every(3)
+        expected = apis.started("DataParallel", "slow_link", set=settings)
+        assert_same(train(*self.auto(settings)[:2]), train(*expected[:2]), 0)
+
+    @on(2)
+    def test_it_refuses_steps_by_the_clock(self):
+        with self.assertRaisesRegex(starling.ConfigError, "train.sync_seconds"):
+            train(*self.auto({"train.sync_seconds": 1})[:2])
 
 
 if __name__ == "__main__":

@@ -23,7 +23,7 @@ from workers import assert_same, flat, mean, net, on, train
 def auto(interval, options=()):
     pretend(exchange_steps=0.5)
     options = dict(options)
-    settings = {"recipe": "methods/slow_link", "mixing.every_steps": interval}
+    settings = {"mixing.every_steps": interval}
     return options | {"method": "auto", "set": options.get("set", {}) | settings}
 
 

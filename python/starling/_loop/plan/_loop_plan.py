@@ -302,10 +302,9 @@ class Plan:
                 "parts of one model would make different numbers of steps"
             )
         if self.facts.takes_norms:
-            self._add_note(
-                "with process_group=, the outer step takes the norms of this process's part of "
-                "the model. Parameters that several parts hold will drift apart; if there are any, "
-                "leave out outer_clip_norm, norm_penalty and reject_above"
+            raise ConfigError(
+                "outer_clip_norm, norm_penalty and reject_above take no process_group=, because "
+                "each part of the model would have norms of its own; leave them out"
             )
 
     def allocate(self) -> None:
