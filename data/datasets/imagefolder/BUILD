@@ -29,7 +29,13 @@ plugin_library(
 
 starling_library(
     name = "image_tree",
-    deps = ["//core:state", "//core:status", "//core/files:file_io", "//data/formats/image:decode"],
+    deps = [
+        "//core:state",
+        "//core:status",
+        "//core/files:file_io",
+        "//core/files:plain_text",
+        "//data/formats/image:decode",
+    ],
 )
 
 starling_test(

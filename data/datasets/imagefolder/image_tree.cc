@@ -15,9 +15,9 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "absl/strings/strip.h"
 #include "absl/types/span.h"
 #include "core/files/file_io.h"
+#include "core/files/plain_text.h"
 #include "core/state.h"
 #include "core/status.h"
 #include "data/formats/image/decode.h"
@@ -158,7 +158,7 @@ absl::StatusOr<ImageTree::Folder> ReadListed(const std::string& directory, const
                                              const std::vector<std::string>& classes) {
   ASSIGN_OR_RETURN(const std::string text, ReadFile(list));
   std::map<std::string, std::multiset<std::string>> classes_of;  // by stem
-  for (absl::string_view line : absl::StrSplit(absl::StripPrefix(text, "\xef\xbb\xbf"), '\n')) {
+  for (absl::string_view line : absl::StrSplit(WithoutByteOrderMark(text), '\n')) {
     const std::vector<absl::string_view> fields =
         absl::StrSplit(line, absl::ByAnyChar(" \t\r,"), absl::SkipEmpty());
     if (fields.size() >= 2) classes_of[Stem(fields[0])].emplace(fields[1]);
