@@ -186,6 +186,7 @@ absl::StatusOr<const ArrayStore::Table*> ArrayStore::OpenTable(const std::string
   }
   ASSIGN_OR_RETURN(table.numbers, NumberTable::Read(path, table.text()));
   notes_.insert(notes_.end(), table.numbers.notes().begin(), table.numbers.notes().end());
+  if (totals_row_.empty()) totals_row_ = table.numbers.totals_row();
   return &tables_.emplace(path, std::move(table)).first->second;
 }
 

@@ -40,6 +40,9 @@ class ArrayStore {
   // What the user should know about the tables that were read.
   const std::vector<std::string>& notes() const { return notes_; }
 
+  // The first NumberTable::totals_row of these tables that is not empty.
+  const std::string& totals_row() const { return totals_row_; }
+
   // The names of the columns that were read as ranges, such as "a..z", by the range.
   const std::map<std::string, std::string>& ranges() const { return ranges_; }
 
@@ -70,6 +73,7 @@ class ArrayStore {
   std::map<std::string, std::unique_ptr<SafetensorsFile>> safetensors_;
   std::map<std::string, Table> tables_;
   std::vector<std::string> notes_;
+  std::string totals_row_;
   std::map<std::string, std::string> ranges_;
   std::list<std::unique_ptr<MappedFile>> mappings_;
   std::list<std::string> members_;  // of archives, unpacked

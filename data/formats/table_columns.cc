@@ -220,9 +220,7 @@ absl::StatusOr<NumberTable> NumberTable::Read(const std::string& path, absl::str
         skipped > 1 ? absl::StrCat("; the same holds for ", skipped - 1, " more") : ""));
   }
   if (EndsWithTotals(table.numbers_, table.names_.size())) {
-    table.notes_.push_back(absl::StrCat(
-        path, ":", last_row,
-        ": this row has the totals of the others, but is read as an example; remove it"));
+    table.totals_row_ = absl::StrCat(path, ":", last_row);
   }
   return table;
 }

@@ -46,6 +46,9 @@ class NumberTable {
   // Sentences about lines that are no rows, or may not be meant as such.
   const std::vector<std::string>& notes() const { return notes_; }
 
+  // "PATH:LINE" of the last row if that has the totals of the others, and otherwise empty.
+  const std::string& totals_row() const { return totals_row_; }
+
  private:
   absl::StatusOr<std::vector<size_t>> Select(const std::string& selection) const;
 
@@ -53,6 +56,7 @@ class NumberTable {
   TableTitle title_;
   int64_t header_line_ = 0;  // 0 if there is no header
   std::vector<std::string> notes_;
+  std::string totals_row_;
   std::vector<std::string> names_;
   std::vector<std::string> problems_;  // by column: its first cell that is no number, or empty
   std::vector<double> numbers_;        // row by row, with 0 for cells that are no numbers

@@ -143,11 +143,15 @@ TEST(TableColumnsTest, GivesTheWordsOfAColumn) {
             "t.csv:3: column \"b\" is \"NA\", which stands for a missing value");
 }
 
+TEST(TableColumnsTest, FindsARowOfTotals) {
+  const auto row = [](const char* text) { return NumberTable::Read("t.csv", text)->totals_row(); };
+  EXPECT_EQ(row("a,b\n1,0\n2,1\n3,1\n4,1\n10,3\n"), "t.csv:6");
+  EXPECT_EQ(row("a,b\n1,0\n2,1\n3,1\n4,1\n10,1\n"), "");
+}
+
 TEST(TableColumnsTest, NotesLinesThatAreNoExamples) {
   const auto notes = [](const char* text) { return NumberTable::Read("t.csv", text)->notes(); };
   EXPECT_THAT(notes("a,b\n1,0\n2,1\n3,1\n4,1\n\n"), ElementsAre());
-  EXPECT_THAT(notes("a,b\n1,0\n2,1\n3,1\n4,1\n10,3\n"),
-              ElementsAre(HasSubstr("t.csv:6: this row has the totals")));
   EXPECT_THAT(notes("ann,2,1\nbob,1,1\n"), ElementsAre(HasSubstr("t.csv:1: this line is taken")));
   EXPECT_THAT(notes(",0,1\n0,5,6\n"), ElementsAre());
   EXPECT_THAT(notes("a\n1\n\"\"\n2\n"), ElementsAre(HasSubstr("t.csv:3: this line is empty")));

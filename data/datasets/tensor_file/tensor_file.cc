@@ -121,6 +121,15 @@ absl::Status TensorFile::Load(const TensorFileConfig& config) {
   RETURN_IF_ERROR(columns_.Load(config));
   ASSIGN_OR_RETURN(const NamedGroups all, LoadGroups(config));
   store_.CloseTables();
+  if (!store_.totals_row().empty()) {
+    const std::string found =
+        absl::StrCat(store_.totals_row(), ": this row has the totals of the others");
+    if (!config.totals_as_example()) {
+      return absl::InvalidArgumentError(
+          absl::StrCat(found, "; remove it, or move it up if it is an example"));
+    }
+    spec_.notes.push_back(absl::StrCat(found, ", but this run reads it as an example"));
+  }
   for (const auto& [range, names] : store_.ranges()) {
     spec_.numbering.conventions[absl::StrCat("the columns ", range)] = DigestBytes(names);
   }

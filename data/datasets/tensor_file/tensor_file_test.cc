@@ -236,6 +236,19 @@ TEST_F(TensorFileTest, ReadsColumnsOfTables) {
   EXPECT_THAT((*dataset)->labels(Split::kTest), ElementsAre(0));
 }
 
+TEST_F(TensorFileTest, ARowOfTotalsIsAnExampleOnlyInStoredRuns) {
+  std::string table = "width,height,kind\n";
+  for (int i = 0; i < 19; ++i) absl::StrAppend(&table, i, ",2,", i % 2, "\n");
+  Write("t.csv", table + "171,38,1\n");
+  TensorFileConfig config = Labelled("t.csv:width,height", "t.csv:kind");
+  EXPECT_THAT(ErrorOf(config),
+              HasSubstr("t.csv:21: this row has the totals of the others; remove it"));
+  config.set_totals_as_example(true);
+  const auto dataset = MakeDataset("tensor_file", config);
+  ASSERT_TRUE(dataset.ok()) << dataset.status();
+  EXPECT_THAT((*dataset)->spec().notes, testing::Contains(HasSubstr("reads it as an example")));
+}
+
 TEST_F(TensorFileTest, UnderstandsOtherNamesOfLabels) {
   TensorFileConfig config = Config();
   AddField(&config, "x", "x.npy");

@@ -169,6 +169,8 @@ constexpr FieldChange kChanges[] = {
 
     {6, kAdded, "built_in.OneBitConfig.stretch", ""},
     {6, kAdded, "built_in.OverlappedDilocoConfig.revision", ""},
+
+    {7, kAdded, "TensorFileConfig.totals_as_example", "true"},
 };
 
 }  // namespace
