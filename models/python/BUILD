@@ -66,6 +66,7 @@ plugin_library(
     test_main = "//core:cpu_level_test_main",
     deps = [
         ":sources",
+        "//core:state",
         "//core:status",
         "//models:plain_module",
         "//models/torch:op_watch",

@@ -5,6 +5,7 @@ import enum
 import functools
 import hashlib
 import io
+import json
 import os
 import pickle
 import sys
@@ -192,6 +193,26 @@ class _DataUnpickler(pickle.Unpickler):
         if isinstance(found, torch.dtype) or (isinstance(found, type) and self._is_users(found)):
             return found
         raise self._refusal(f"{module}.{name}")
+
+
+class Counters:
+    """The numbers among the modules' attributes that `forward` changes, such as `self.steps`."""
+
+    def __init__(self, net: Module, names: list[str]) -> None:
+        self._places: dict[str, tuple[dict[str, Any], str]] = {}
+        for name in names:
+            path, _, attribute = name.rpartition(".")
+            self._places[name] = vars(net.get_submodule(path)), attribute
+
+    def get(self) -> bytes:
+        values = {name: of_module.get(key) for name, (of_module, key) in self._places.items()}
+        return json.dumps({n: v for n, v in values.items() if type(v) in (int, float)}).encode()
+
+    def put(self, data: bytes) -> None:
+        values = json.loads(data.removeprefix(_FROM_PEER))
+        for name, (of_module, key) in self._places.items():
+            if name in values:
+                of_module[key] = values[name]
 
 
 class ExtraState:

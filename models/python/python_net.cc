@@ -14,6 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "core/python/interpreter.h"
+#include "core/state.h"
 #include "core/status.h"
 #include "models/python/python_tensors.h"
 #include "models/python/python_user.h"
@@ -42,6 +43,7 @@ PythonUser::PythonUser(const PythonModelConfig& config, const Model::Context& co
       is_double_(context.dtype == DType::kF64),
       has_keys_(context.data->has_keys),
       has_tuples_(context.data->has_tuples),
+      saves_counters_(config.save_counters()),
       device_(context.place == Place::kDevice ? LinkedTorchDevice()->device() : torch::kCPU) {
   for (const FieldSpec& field : context.data->fields) field_names_.push_back(field.name);
   calls_ = Keep(ImportOfModel("calls"));
@@ -243,7 +245,9 @@ void PythonUser::EndTrainingPass() {
 void PythonUser::TakeNotes() {
   const py::object changed =
       ImportOfModel("attributes").attr("changed")(*std::exchange(numbers_, nullptr), *net_);
-  if (py::len(changed) > 0) {
+  if (py::len(changed) > 0 && saves_counters_) {
+    counters_ = Keep(ImportOfModel("attributes").attr("Counters")(*net_, changed));
+  } else if (py::len(changed) > 0) {
     notes.push_back(absl::StrCat("forward changes ", Joined(changed),
                                  ", which checkpoints do not have; use a buffer: "
                                  "register_buffer(\"steps\", torch.tensor(0))"));
@@ -282,7 +286,21 @@ std::function<void()> PythonUser::Remember() {
   };
 }
 
+// Digests ignore them, since one may hold a time that is only logged.
+absl::Status PythonUser::VisitCounters(StateVisitor* visitor) {
+  if (counters_ == nullptr) return absl::OkStatus();
+  absl::Status visited;
+  RETURN_IF_ERROR(RunPython(std::nullopt, [&] {
+    const auto before = counters_->attr("get")().cast<std::string>();
+    std::string bytes = before;
+    visited = visitor->VisitBytes(absl::StrCat(Model::kUnexported, kOptionalState), &bytes);
+    if (visited.ok() && bytes != before) counters_->attr("put")(py::bytes(bytes));
+  }));
+  return visited;
+}
+
 absl::Status PythonUser::VisitExtraState(StateVisitor* visitor) {
+  RETURN_IF_ERROR(VisitCounters(visitor));
   if (extra_ == nullptr) return absl::OkStatus();
   absl::Status visited;
   RETURN_IF_ERROR(RunPython(std::nullopt, [&] {

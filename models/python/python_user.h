@@ -57,9 +57,11 @@ class __attribute__((visibility("hidden"))) PythonUser final : public UserNet {
   TorchOutput CallLayers(const std::vector<torch::Tensor>& fields, uint64_t stream);
   void Run(int layer, uint64_t stream, const std::function<void()>& body);
   void TakeNotes();
+  absl::Status VisitCounters(StateVisitor* visitor);
 
   const int stages_;
   const bool is_double_, has_keys_, has_tuples_;
+  const bool saves_counters_;
   const torch::Device device_;
   const std::string device_name_ = device_.str();
   std::vector<std::string> field_names_;
@@ -67,6 +69,7 @@ class __attribute__((visibility("hidden"))) PythonUser final : public UserNet {
   KeptPython convert_;    // gives a tensor of a batch the device and the type for the module
   KeptPython of_files_;   // their generators; null if there are none
   KeptPython extra_;      // null if there is no extra state
+  KeptPython counters_;   // an attributes.Counters; null if the first pass changes no number
   KeptPython numbers_;    // that its modules have as attributes; null after the first pass
   KeptPython histories_;  // the same for their lists and plain tensors
   std::vector<KeptPython> layers_;  // lists of modules, if the net is a torch.nn.Sequential

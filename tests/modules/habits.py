@@ -319,6 +319,19 @@ class Scheduled(nn.Linear):
         return super().forward(x) * (1 + self.steps / 4)
 
 
+class WarmingUp(nn.Linear):
+    """Counts its steps in a plain attribute."""
+
+    def __init__(self):
+        super().__init__(5, 3)
+        self.steps, self.logged = 0, 0.0
+
+    def forward(self, x):
+        self.steps += self.training
+        self.logged = round(float(x.sum()), int(x.abs().sum()) % 5)  # of any length as text
+        return super().forward(x) * (1 + self.steps / 4)
+
+
 class Teacher(nn.Module):
     """The teacher's parameters need no gradient, and yet they change."""
 

@@ -18,6 +18,7 @@ class StateTest(Case):
             "quantized": "quantized()",
             "centering": "Centering()",
             "extra": "Scheduled()",
+            "counter": "nn.Sequential(WarmingUp())",
             "teacher": "Teacher()",
             "complex": "Fourier()",
             "adapted": "Adapted()",
@@ -25,6 +26,15 @@ class StateTest(Case):
             "late_dropout": "Growing(F.dropout)",
         }
         self.assert_resumes({name: Habit(net) for name, net in nets.items()}, "workers=2")
+
+    def test_periodic_checkpoints_average_workers_whose_counters_differ(self):
+        self.assert_resumes(
+            {"a": Habit("WarmingUp()")},
+            "workers=4",
+            "algorithm.name=gossip",
+            "topology.name=ring",
+            "checkpoint.every_steps=1",
+        )
 
     def test_a_peers_extra_state_makes_only_plain_values_and_the_models_classes(self):
         def outcome(has_foreign_class, **variables):

@@ -170,6 +170,7 @@ constexpr FieldChange kChanges[] = {
     {6, kAdded, "built_in.OneBitConfig.stretch", ""},
     {6, kAdded, "built_in.OverlappedDilocoConfig.revision", ""},
 
+    {7, kAdded, "PythonModelConfig.save_counters", "false"},
     {7, kAdded, "TensorFileConfig.totals_as_example", "true"},
 };
 

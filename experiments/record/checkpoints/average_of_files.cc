@@ -41,6 +41,10 @@ absl::StatusOr<std::vector<Term>> TermsOf(const WorkerFiles& files, const std::s
                !absl::SimpleAtod(file->metadata().at(kEstimateWeight), &weight)) {
       return absl::DataLossError("the weight in a worker's file is no number");
     }
+    // Serialized state differs in length between workers, and only one worker's is taken.
+    const bool are_bytes =
+        like.values.type == DType::kByte && found->second.values.type == DType::kByte;
+    if (are_bytes && found->second.shape != like.shape) continue;
     if (found->second.shape != like.shape || found->second.values.type != like.values.type) {
       return absl::DataLossError(
           absl::StrCat("the workers' files differ in the shape or type of \"", name, "\""));
