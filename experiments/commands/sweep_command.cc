@@ -100,7 +100,7 @@ absl::StatusOr<SweepSource> LoadSource(const ConfigOptions& options,
                    "\"; `starling describe sweep` prints its other fields"));
 }
 
-// Prints each note on recipes, deprecated fields, replaced blocks and edited modules once.
+// Prints each note on recipes, replaced blocks and edited modules once.
 // --dry_run shows all other notes.
 void PrintUpgradeNotes(const PlacedSweep& placed, const Expansion& expansion) {
   std::set<std::string> notes(placed.notes.begin(), placed.notes.end());

@@ -60,9 +60,9 @@ starling_library(
     deps = [
         ":elastic_job",
         "//core:status",
-        "//core/config:text",
         "//core/files:file_io",
         "//experiments/plan/faults",
+        "//experiments/plan/migration:removed_fields",
         "//experiments/record:era_log",
         "//experiments/record/checkpoints:checkpoint_directory",
         "//experiments/training/history:elastic_trainer",

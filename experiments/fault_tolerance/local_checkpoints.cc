@@ -5,10 +5,10 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "core/config/text.h"
 #include "core/files/file_io.h"
 #include "core/status.h"
 #include "experiments/plan/faults/faults.h"
+#include "experiments/plan/migration/removed_fields.h"
 #include "experiments/record/era_log.h"
 #include "experiments/training/history/elastic_trainer.h"
 #include "experiments/training/run/resume.h"
@@ -19,7 +19,8 @@ namespace {
 
 Experiment RecordedIn(const CheckpointManifest& manifest) {
   Experiment recorded;
-  ParseText(manifest.config, "", &recorded).IgnoreError();  // CheckBeforeMeeting has read it.
+  // CheckBeforeMeeting has read it.
+  ParseInFormat(manifest.format, manifest.config, "", &recorded).IgnoreError();
   return recorded;
 }
 

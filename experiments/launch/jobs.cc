@@ -17,7 +17,9 @@
 #include "core/status.h"
 #include "experiments/launch/launch.h"
 #include "experiments/launch/recorded_recipe.h"
+#include "experiments/plan/assignments.h"
 #include "experiments/plan/migration/format.h"
+#include "experiments/plan/migration/removed_fields.h"
 #include "experiments/plan/migration/upgrade.h"
 #include "experiments/plan/resolve_experiment.h"
 #include "experiments/recipes/recipes.h"
@@ -99,7 +101,8 @@ absl::StatusOr<Job> Load(const std::string& file_or_recipe, const BuiltInConfig&
           "--config=FILE is missing; `starling list recipes` prints some that are ready to run");
     }
     ASSIGN_OR_RETURN(base.format, FormatOfText(built_in.text, built_in.file));
-    RETURN_IF_ERROR(ParseText(built_in.text, built_in.file, &base.config, &base.locations));
+    RETURN_IF_ERROR(
+        ParseInFormat(base.format, built_in.text, built_in.file, &base.config, &base.locations));
   } else {
     absl::Status loaded =
         LoadExperiment(file_or_recipe, &base.config, &base.locations, &base.format);
@@ -132,8 +135,6 @@ absl::Status AttachPlan(Job* job, std::shared_ptr<const Dataset> dataset) {
 }
 
 absl::Status ResolveAndPlan(const Planner& planner, Job* job) {
-  Experiment copy = job->config;  // Resolving moves them too, but mixes its notes with others.
-  MoveDeprecatedFields(&copy, &job->upgrade_notes);
   RETURN_IF_ERROR(ResolveExperiment(job->locations, &job->config, &job->notes));
   RETURN_IF_ERROR(CheckSimulatedCluster(*job));
   return planner ? planner(job) : PlanJob(job);
@@ -193,10 +194,10 @@ absl::StatusOr<Job> Vary(const Job& base, const std::vector<std::string>& assign
   job.locations = base.locations;
   job.notes = base.notes;
   job.upgrade_notes = base.upgrade_notes;
-  for (const std::string& assignment : assignments) {
-    RETURN_IF_ERROR(ApplySet(assignment, "", &job));
-  }
-  UpgradeVariant(job.format, base.config, assignments, &job.config);
+  const std::vector<std::string> rewritten =
+      RewriteAssignments(job.format, base.config, assignments);
+  for (const std::string& assignment : rewritten) RETURN_IF_ERROR(ApplySet(assignment, "", &job));
+  UpgradeVariant(job.format, base.config, rewritten, &job.config);
   return job;
 }
 

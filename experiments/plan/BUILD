@@ -81,6 +81,16 @@ starling_test(
 )
 
 starling_library(
+    name = "assignments",
+    deps = [
+        ":experiment_cc_proto",
+        "//core:status",
+        "//core/config:text",
+        "//core/python:part_arguments",
+    ],
+)
+
+starling_library(
     name = "resolve_experiment",
     deps = [
         ":bucket_size",
@@ -95,7 +105,6 @@ starling_library(
         "//core/config:resolve",
         "//core/files:file_io",
         "//experiments/plan/identity",
-        "//experiments/plan/migration:upgrade",
     ],
 )
 

@@ -16,7 +16,6 @@
 #include "experiments/plan/bucket_size.h"
 #include "experiments/plan/check_experiment.h"
 #include "experiments/plan/identity/identity.h"
-#include "experiments/plan/migration/upgrade.h"
 
 namespace starling {
 namespace {
@@ -178,7 +177,6 @@ void ResolvePrivatePartition(Experiment* config, std::vector<std::string>* notes
 // Fills in and checks each field by itself.
 std::vector<Problem> ResolveFields(Experiment* config, std::vector<std::string>* notes) {
   std::vector<Problem> problems;
-  MoveDeprecatedFields(config, notes);
   ResolveDefaults(config);
   ValidateRules(*config, "", &problems);
   if (config->faults().ByteSizeLong() == 0) config->clear_faults();

@@ -52,6 +52,7 @@ starling_library(
         "//core/files:file_io",
         "//experiments/plan:experiment_cc_proto",
         "//experiments/plan/migration:format",
+        "//experiments/plan/migration:removed_fields",
     ],
 )
 

@@ -14,6 +14,7 @@
 #include "core/files/file_io.h"
 #include "core/status.h"
 #include "experiments/plan/migration/format.h"
+#include "experiments/plan/migration/removed_fields.h"
 #include "experiments/recipes/library.h"
 
 namespace starling {
@@ -51,8 +52,8 @@ absl::Status LoadExperiment(absl::string_view file_or_recipe, Experiment* config
   // This comes first, because a newer format may have fields that are unknown here.
   ASSIGN_OR_RETURN(const int found, text.ok() ? FormatOfText(*text, path) : kFormatVersion);
   if (format != nullptr) *format = found;
-  const absl::Status loaded =
-      text.ok() ? ParseText(*text, path, config, locations) : LoadText(path, config, locations);
+  const absl::Status loaded = text.ok() ? ParseInFormat(found, *text, path, config, locations)
+                                        : LoadText(path, config, locations);
   if (!loaded.ok() && text.ok() &&
       (HasTopField(*text, "base") || HasTopField(*text, "base_file"))) {
     return absl::InvalidArgumentError(absl::StrCat(

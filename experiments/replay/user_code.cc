@@ -11,12 +11,12 @@
 #include "core/config/fields.h"
 #include "core/config/path.pb.h"
 #include "core/config/resolve.h"
-#include "core/config/text.h"
 #include "core/files/file_io.h"
 #include "core/files/names.h"
 #include "core/files/python_sources.h"
 #include "core/plugin_table.h"
 #include "experiments/launch/jobs.h"
+#include "experiments/plan/migration/removed_fields.h"
 #include "experiments/record/checkpoints/checkpoint_directory.h"
 #include "experiments/replay/replayer.h"
 #include "google/protobuf/descriptor.h"
@@ -125,8 +125,9 @@ std::string UserCodeNotes(const RecordedRun& run, const ConfigOptions& options) 
   const CheckpointDirectory checkpoints(run.path);
   for (const int64_t step : checkpoints.Steps()) {
     const auto manifest = checkpoints.ReadManifest(step);
+    if (!manifest.ok()) continue;
     Experiment saved;
-    if (!manifest.ok() || !ParseText(manifest->config, "its config", &saved).ok()) continue;
+    if (!ParseInFormat(manifest->format, manifest->config, "its config", &saved).ok()) continue;
     Experiment made;
     *made.mutable_algorithm() = saved.algorithm();
     finder.AddConfig(made, ShellWord(checkpoints.Path(step, kCheckpointManifestFile)));

@@ -12,13 +12,13 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "absl/strings/str_replace.h"
 #include "core/config/text.h"
 #include "core/files/checksum.h"
 #include "core/files/file_io.h"
 #include "core/files/names.h"
 #include "core/status.h"
 #include "experiments/plan/identity/identity.h"
+#include "experiments/plan/migration/hashed_text.h"
 #include "experiments/recipes/recipes.h"
 #include "experiments/sweep/expansion/preflight.h"
 
@@ -139,14 +139,12 @@ bool HoldsSameSweep(const SweepSource& source, const SweepDirectory& directory) 
 absl::StatusOr<std::string> DefaultDirectory(const SweepSource& source, const std::string& parent) {
   ASSIGN_OR_RETURN(const SweepDefinition definition,
                    ParseSweep(source.text, source.file, source.set));
-  // The names of arms were once called labels, and the hash is still that of then.
   Crc64 hash;
-  hash.Add(absl::StrReplaceAll(PrintText(definition.sweep),
-                               {{"\narm {\n  name:", "\narm {\n  label:"}}));
+  hash.Add(HashedTextOfSweep(PrintText(definition.sweep)));
   const std::string& name = definition.sweep.name();
   const std::string ending = absl::StrFormat("%016x", hash.value()).substr(0, 6);
   const std::string prefix = absl::StrCat(parent, "/", AsFileName(name), "-");
-  // Earlier releases took any name for a path.
+  // A stored sweep may have its name in its path as it is.
   for (const std::string& begin : {prefix, absl::StrCat(parent, "/", name, "-")}) {
     const std::string path = begin + ending;
     std::error_code error;

@@ -8,7 +8,6 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/str_join.h"
 #include "core/config/text.h"
 #include "core/status.h"
 #include "experiments/output/columns.h"
@@ -108,43 +107,13 @@ std::string NameOf(const Expansion& expansion, size_t combination) {
   return text.empty() ? "base" : text;
 }
 
-// The last format that knew no tasks and shortened no value.
-constexpr int kLastFormatWithoutTasks = 3;
-
-// Scripts look up the rows of those formats by these labels, so they must never change.
-TaskGrid GridWithoutTasks(const std::vector<std::string>& columns,
-                          const std::vector<std::vector<std::string>>& rows) {
-  const auto end_of = [](const std::string& path) { return path.substr(path.rfind('.') + 1); };
-  std::map<std::string, int> ends;
-  for (const std::string& column : columns) ++ends[end_of(column)];
-  TaskGrid grid;
-  for (const std::vector<std::string>& values : rows) {
-    std::vector<std::string> parts;
-    for (size_t i = 0; i < columns.size(); ++i) {
-      const std::string& column = columns[i];
-      if (values[i].empty()) continue;
-      const std::string title = ends[end_of(column)] > 1 ? column : end_of(column);
-      const bool stands_alone = column == "arm" || absl::EndsWith(column, ".name");
-      parts.push_back(stands_alone ? values[i] : absl::StrCat(title, "=", values[i]));
-    }
-    grid.methods.push_back(absl::StrJoin(parts, ", "));
-    grid.cells.push_back({values, grid.methods.back(), grid.cells.size(), 0});
-  }
-  grid.tasks = {""};
-  grid.task_parts = {{}};
-  return grid;
-}
-
 TaskGrid GridOfSweep(const Sweep& sweep, const Expansion& expansion) {
   std::vector<std::vector<std::string>> rows;
   rows.reserve(expansion.combinations.size());
   for (const SweepCombination& combination : expansion.combinations) {
     rows.push_back(combination.values);
   }
-  const bool is_earlier =
-      !expansion.runs.empty() && expansion.runs[0].format <= kLastFormatWithoutTasks;
-  TaskGrid grid = is_earlier ? GridWithoutTasks(expansion.columns, rows)
-                             : ArrangeByTask(expansion.columns, rows, PrintText(sweep));
+  TaskGrid grid = ArrangeByTask(expansion.columns, rows, PrintText(sweep));
   for (TaskGrid::Cell& cell : grid.cells) {
     if (cell.label.empty()) cell.label = "base";
   }
@@ -337,10 +306,7 @@ std::string DifferencesCsv(const Sweep& sweep, const Expansion& expansion,
       "combination", "compared_with", "metric", "n",      "difference",
       "low",         "high",          "p",      "p_holm", "distinguishable"};
   if (grid.has_tasks()) header.push_back("task");
-  constexpr int kFirstFormatWithFamily = 6;  // A stored sweep keeps its columns.
-  const bool names_family =
-      !expansion.runs.empty() && expansion.runs[0].format >= kFirstFormatWithFamily;
-  if (names_family) header.push_back("holm_family");
+  header.push_back("holm_family");
   std::string csv = CsvRow(header);
   for (const AgainstFirst& comparison : CompareWithinTasks(sweep, expansion, rows, grid)) {
     const PairedDifference& paired = comparison.difference;
@@ -358,7 +324,7 @@ std::string DifferencesCsv(const Sweep& sweep, const Expansion& expansion,
                                        Number(adjusted),
                                        adjusted ? (*adjusted < kSignificance ? "yes" : "no") : ""};
     if (grid.has_tasks()) fields.push_back(grid.tasks[cell.task]);
-    if (names_family) fields.push_back("each against the first");
+    fields.push_back("each against the first");
     csv += CsvRow(fields);
   }
   return csv;

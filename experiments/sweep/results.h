@@ -55,8 +55,7 @@ std::string SummaryCsv(const Sweep& sweep, const Expansion& expansion,
 // Returns differences.csv, a table with a row for each combination but the first of each task
 // (experiments/output/task_grid.h). It tells how the combination differs from that first one in the
 // sweep's metric, seed by seed, with an interval, a p value and the p value after Holm's correction
-// within the task. If there are tasks, a last column names them. A sweep of format 3 or earlier
-// has no tasks, and labels with whole values, such as "topology=ring".
+// within the task. If there are tasks, a column names them.
 std::string DifferencesCsv(const Sweep& sweep, const Expansion& expansion,
                            const std::vector<RunResultRow>& rows);
 

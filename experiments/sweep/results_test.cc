@@ -143,35 +143,6 @@ TEST_F(ResultsTest, MethodsAreComparedWithinTheirTask) {
   EXPECT_THAT(ResultsText(sweep_, expansion_, Rows()), HasSubstr("star, alpha=9 and ring cannot"));
 }
 
-TEST_F(ResultsTest, EarlierFormatsKeepTheirLabelsAndRows) {
-  expansion_.columns = {"topology", "partition.config.alpha", "algorithm.config.alpha",
-                        "dataset.config.dir", "model.name"};
-  expansion_.combinations = {{{"ring", "1", "", "/data/a", "mlp"}, {}, {}},
-                             {{"ring", "9", "", "/data/b", "mlp"}, {}, {}},
-                             {{"star", "1", "2", "/data/a", "mlp"}, {}, {}},
-                             {{"", "", "", "", ""}, {}, {}}};
-  for (int i = 0; i < 4; ++i) {
-    expansion_.runs[i].combination = i;
-    expansion_.runs[i].seed = 1;
-    Finish(i, i * i);
-  }
-  const std::string first = "\"topology=ring, partition.config.alpha=1, dir=/data/a, mlp\"";
-  for (const int format : {1, 2, 3}) {
-    for (SweepRun& run : expansion_.runs) run.format = format;
-    EXPECT_EQ(
-        DifferencesCsv(sweep_, expansion_, Rows()),
-        absl::StrCat(
-            "combination,compared_with,metric,n,difference,low,high,p,p_holm,distinguishable\n",
-            "\"topology=ring, partition.config.alpha=9, dir=/data/b, mlp\",", first,
-            ",eval_loss,1,1,,,,,\n",
-            "\"topology=star, partition.config.alpha=1, algorithm.config.alpha=2, dir=/data/a, "
-            "mlp\",",
-            first, ",eval_loss,1,4,,,,,\n", "base,", first, ",eval_loss,1,9,,,,,\n"));
-    EXPECT_THAT(ResultsText(sweep_, expansion_, Rows()),
-                HasSubstr("compared with the first, seed"));
-  }
-}
-
 TEST_F(ResultsTest, LeftTextNamesTheFlag) {
   Finish(0, 1);
   ASSERT_EQ(directory_.WriteOutcome("run3", {RunState::kFailed, "why", 1}), absl::OkStatus());

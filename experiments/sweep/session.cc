@@ -24,9 +24,6 @@ namespace {
 // So many values of each combination run with all seeds of tuning.
 constexpr size_t kFinalists = 2;
 
-// Scripts look up the comparisons of sweeps up to this format by labels with all values.
-constexpr int kLastFormatWithWholeLabels = 4;
-
 // Leaves no file of an earlier definition.
 absl::Status WriteUnlessEmpty(const std::string& path, const std::string& text) {
   if (!text.empty()) return WriteFileAtomically(path, text, Until::kVisible);
@@ -246,8 +243,6 @@ absl::Status SweepSession::WriteResults() {
 }
 
 Expansion SweepSession::AsShown(const Expansion& stage) const {
-  if (definition_.origin.format <= kLastFormatWithWholeLabels && sweep().task_axis().empty())
-    return stage;
   std::vector<std::vector<std::string>> rows;
   rows.reserve(stage.combinations.size());
   for (const SweepCombination& combination : stage.combinations) rows.push_back(combination.values);

@@ -12,7 +12,7 @@
 #include "core/status.h"
 #include "experiments/plan/identity/identity.h"
 #include "experiments/plan/migration/format.h"
-#include "experiments/plan/migration/upgrade.h"
+#include "experiments/plan/migration/removed_fields.h"
 #include "experiments/record/record_files.h"
 #include "experiments/record/run_directory.h"
 
@@ -122,14 +122,13 @@ absl::Status SweepDirectory::CheckMayBegin(const Sweep& sweep, const std::string
   }
   if (fs::exists(definition, error)) {
     Sweep before;
-    RETURN_IF_ERROR(LoadText(definition, &before));
+    ASSIGN_OR_RETURN(const std::string text, ReadFile(definition));
+    ASSIGN_OR_RETURN(const int format, FormatOfText(text, definition));
+    RETURN_IF_ERROR(ParseInFormat(format, text, definition, &before));
     std::vector<std::string> differences;
     Experiment base = sweep.base();
-    for (Experiment* config : {&base, before.mutable_base()}) {
-      std::vector<std::string> notes;
-      MoveDeprecatedFields(config, &notes);
-      ClearPaths(config);
-    }
+    ClearPaths(&base);
+    ClearPaths(before.mutable_base());
     for (const ConfigDifference& difference : Differences(before.base(), base)) {
       differences.push_back(difference.text());
     }

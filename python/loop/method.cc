@@ -15,9 +15,11 @@
 #include "core/config/text_tree.h"
 #include "core/files/file_io.h"
 #include "core/status.h"
+#include "experiments/plan/assignments.h"
 #include "experiments/plan/check_experiment.h"
 #include "experiments/plan/identity/identity.h"
 #include "experiments/plan/migration/format.h"
+#include "experiments/plan/migration/removed_fields.h"
 #include "experiments/plan/migration/upgrade.h"
 #include "experiments/plan/resolve_experiment.h"
 #include "experiments/recipes/recipes.h"
@@ -87,11 +89,12 @@ std::string NameIn(const TextField& plugin) {
 
 // Parses the fields that apply. Those of other plug-ins could not be parsed without LibTorch.
 absl::Status Parse(absl::string_view text, const std::string& origin, const MethodRequest& request,
-                   LoopMethod* method) {
+                   LoopMethod* method, int format = kFormatVersion) {
   TextValue root;
   TextValue kept;
   TextProblem syntax;
   if (!ParseTextTree(text, &root, &syntax)) return ParseText(text, origin, &method->config);
+  RETURN_IF_ERROR(RewriteRemovedFields(format, &root));
   const bool whole_run = !request.text.has_value();
   const auto place = [&](TextPosition at) {
     return whole_run ? absl::StrCat(origin, ":", at.line, ":", at.column) : origin;
@@ -145,7 +148,7 @@ absl::Status Load(const MethodRequest& request, LoopMethod* method) {
       return suggestion.ok() ? text.status() : suggestion;
     }
     ASSIGN_OR_RETURN(const int format, FormatOfText(*text, path));
-    RETURN_IF_ERROR(Parse(*text, path, request, method));
+    RETURN_IF_ERROR(Parse(*text, path, request, method, format));
     UpgradeConfig(format, &method->config);
   }
   for (const std::string& path : FieldsOfTheRun(method->config.train())) {
@@ -355,7 +358,7 @@ std::vector<std::string> PartsInPython(const Experiment& config) {
 absl::Status CheckSameMethod(absl::string_view saved, const Experiment& config,
                              const std::set<std::string>& ignored) {
   Experiment before;
-  RETURN_IF_ERROR(ParseText(saved, "the saved method", &before));
+  RETURN_IF_ERROR(ParseWithoutRemovedFields(saved, "the saved method", &before));
   Resolve(&before);  // A later release may have more fields.
   // As with torch's Adam and AdamW, the moments do not depend on the form of the weight decay.
   if (absl::StrCat(before.optimizer().name(), "w") == config.optimizer().name()) {

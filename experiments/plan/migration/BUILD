@@ -38,16 +38,29 @@ starling_library(
 )
 
 starling_library(
+    name = "removed_fields",
+    deps = [
+        ":format_version",
+        "//core:plugin_table",
+        "//core:status",
+        "//core/config:problem",
+        "//core/config:text",
+        "//core/config:text_tree",
+        "//experiments/plan:experiment_cc_proto",
+        "//third_party/protobuf",
+    ],
+)
+
+starling_library(name = "hashed_text", deps = [":removed_fields"])
+
+starling_library(
     name = "upgrade",
     deps = [
         ":earlier_defaults",
-        ":field_changes",
         ":format",
+        ":removed_fields",
         "//core:plugin_table",
         "//core:status",
-        "//core/config:resolve",
-        "//core/config:text",
-        "//core/python:part_arguments",
         "//experiments/plan:experiment_cc_proto",
         "//third_party/protobuf",
     ],
@@ -73,6 +86,8 @@ starling_test(
         ":earlier_defaults",
         ":format",
         ":format_version",
+        ":hashed_text",
+        ":removed_fields",
         ":upgrade",
         "//core:status",
         "//core/config:resolve",

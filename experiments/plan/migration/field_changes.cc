@@ -10,7 +10,6 @@ constexpr FieldChange::Kind kAdded = FieldChange::kAdded, kNewDefault = FieldCha
 constexpr FieldChange kChanges[] = {
     {2, kAdded, "AdamConfig.bias_correction", "true"},
     {2, kAdded, "AdamWConfig.bias_correction", "true"},
-    {2, kAdded, "Arm.label", ""},
     {2, kAdded, "D2Config.order", "ATC"},
     {2, kAdded, "Experiment.min_workers", ""},
     {2, kAdded, "Experiment.pipeline", ""},
@@ -43,8 +42,6 @@ constexpr FieldChange kChanges[] = {
     {2, kAdded, "Train.target_loss", ""},
     {2, kAdded, "Train.target_mrr", ""},
     {2, kAdded, "Train.tf32", "false"},
-    {2, kNewDefault, "LocalSgdConfig.local_steps", "4"},
-    {2, kNewDefault, "SlowMoConfig.local_steps", "48"},
     {2, kNewDefault, "Train.bucket_mb", "25"},
 
     // Format 2 changed these behaviours, and format 3 has fields that bring them back.

@@ -102,6 +102,12 @@ absl::StatusOr<int> FormatOfManifest(const Json& manifest, absl::string_view fil
   return manifest.contains("changes") ? 2 : 1;
 }
 
+void CompleteCheckpointManifest(Json* manifest) {
+  if (!manifest->contains("changes")) (*manifest)["changes"] = Json::array();
+}
+
+bool HasWeightsOfOtherStages(int format) { return format < 3; }
+
 absl::StatusOr<std::optional<int>> FirstFormatOfRun(const std::string& directory) {
   ASSIGN_OR_RETURN(std::optional<int> first, FirstFormatOfOneRun(directory));
   std::error_code error;

@@ -27,6 +27,12 @@ Json ReadJsonObject(const std::string& file);
 // Returns the format of the manifest of a run or checkpoint.
 absl::StatusOr<int> FormatOfManifest(const Json& manifest, absl::string_view file);
 
+// Gives the manifest of a checkpoint the keys that earlier formats lack.
+void CompleteCheckpointManifest(Json* manifest);
+
+// Returns whether a worker's file of `format` has the frozen weights of other pipeline stages, too.
+bool HasWeightsOfOtherStages(int format);
+
 // Returns the format in which the run in `directory` was begun; with arms, the oldest of theirs. It
 // is absent if no readable manifest tells.
 absl::StatusOr<std::optional<int>> FirstFormatOfRun(const std::string& directory);

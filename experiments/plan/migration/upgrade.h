@@ -7,7 +7,6 @@
 #include <string>
 #include <vector>
 
-#include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "experiments/plan/experiment.pb.h"
@@ -18,25 +17,18 @@ namespace starling {
 // other plug-ins, and before ResolveExperiment.
 void UpgradeConfig(int format, Experiment* config);
 
-// The same for a config that the `assignments` of an arm or a sweep have made of `base`.
+// The same for a config that the `assignments` of an arm or a sweep have made of `base`, as
+// RewriteAssignments returns them.
 void UpgradeVariant(int format, const Experiment& base, const std::vector<std::string>& assignments,
                     Experiment* config);
 
 // Parses the stored config of a run, which was read from `file`, and upgrades it. Errors are those
-// of FormatOfText and ParseText.
+// of FormatOfText and ParseInFormat.
 absl::StatusOr<Experiment> ParseStoredConfig(absl::string_view text, const std::string& file);
 
 // Returns the value for an unset train.eval_every_steps, if `format` had another one than today.
 // Unlike other defaults it depends on the data.
 std::optional<int64_t> EarlierEvalInterval(int format, int64_t steps_per_epoch);
-
-// SetField, which also takes the deprecated fields. Notes on those go to `upgrade_notes` too.
-absl::Status SetExperimentField(Experiment* config, absl::string_view assignment,
-                                std::vector<std::string>* notes,
-                                std::vector<std::string>* upgrade_notes = nullptr);
-
-// Moves the values of deprecated fields to their successors, with a note for each.
-void MoveDeprecatedFields(Experiment* config, std::vector<std::string>* notes);
 
 }  // namespace starling
 

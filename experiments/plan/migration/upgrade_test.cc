@@ -3,10 +3,13 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "core/config/text.h"
 #include "core/status.h"
 #include "experiments/plan/migration/corrections.h"
 #include "experiments/plan/migration/format_version.h"
+#include "experiments/plan/migration/hashed_text.h"
+#include "experiments/plan/migration/removed_fields.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 
@@ -19,39 +22,39 @@ using ::testing::IsEmpty;
 
 class UpgradeTest : public ::testing::Test {
  protected:
-  // Returns mixing.every_steps of a variant of `text`, and 0 if it stays open.
+  // Returns mixing.every_steps of `text` with an arm that has `set`, and 0 if it stays open.
   int Interval(int format, const std::string& text, const std::vector<std::string>& set = {}) {
+    std::string arm;
+    for (const std::string& one : set) absl::StrAppend(&arm, "set: \"", one, "\" ");
     Experiment base;
-    CHECK_OK(ParseText(text, "f", &base));
+    CHECK_OK(ParseInFormat(format, absl::StrCat(text, " arm { ", arm, "}"), "f", &base));
+    const std::vector<std::string> stored(base.arm(0).set().begin(), base.arm(0).set().end());
+    const std::vector<std::string> rewritten = RewriteAssignments(format, base, stored);
     config_ = base;
-    notes_.clear();
-    for (const std::string& one : set) CHECK_OK(SetExperimentField(&config_, one, &notes_));
-    UpgradeVariant(format, base, set, &config_);
-    MoveDeprecatedFields(&config_, &notes_);
+    std::vector<std::string> notes;
+    for (const std::string& one : rewritten) CHECK_OK(SetField(&config_, one, &notes));
+    UpgradeVariant(format, base, rewritten, &config_);
     return config_.mixing().every_steps();
   }
 
   Experiment config_;
-  std::vector<std::string> notes_;
 };
 
 constexpr char kSeven[] = "algorithm { name: 'local_sgd' config { local_steps: 7 } }";
 
 TEST_F(UpgradeTest, LocalStepsBecomeTheIntervalOfMixing) {
-  EXPECT_EQ(Interval(kFormatVersion, kSeven), 7);
-  EXPECT_THAT(notes_, ElementsAre("algorithm.config.local_steps is deprecated and read as "
-                                  "mixing.every_steps; with neither, \"local_sgd\" averages after "
-                                  "every step, where release 4f9cbba took 4 local steps "
-                                  "(docs/upgrade.md)"));
-  EXPECT_EQ(Interval(kFormatVersion, kSeven, {"algorithm.name=slow_momentum"}), 7);
-  EXPECT_EQ(Interval(kFormatVersion, kSeven, {"algorithm.name=gossip"}), 0);
-  EXPECT_EQ(Interval(kFormatVersion, kSeven, {"algorithm.config.local_steps=1e12"}), 2147483647);
+  EXPECT_EQ(Interval(6, kSeven), 7);
+  EXPECT_EQ(Interval(6, kSeven, {"algorithm.name=slow_momentum"}), 7);
+  EXPECT_EQ(Interval(6, kSeven, {"algorithm.name=gossip"}), 0);
+  EXPECT_EQ(Interval(6, kSeven, {"algorithm.config.local_steps=1e12"}), 2147483647);
+  EXPECT_EQ(Interval(6, "", {"algorithm={name: 'slowmo' config {local_steps: 5 beta: 0.25}}"}), 5);
+  EXPECT_THAT(PrintText(config_), HasSubstr("beta: 0.25"));
 }
 
 TEST_F(UpgradeTest, OfBothFieldsTheOneAssignedLastWinsAndElseLocalSteps) {
   const std::string both = std::string(kSeven) + "mixing { every_steps: 3 }";
-  EXPECT_EQ(Interval(kFormatVersion, both), 7);
-  EXPECT_THAT(notes_[0], HasSubstr("mixing.every_steps 3 is dropped"));
+  EXPECT_EQ(Interval(6, both), 7);
+  EXPECT_EQ(Interval(6, both, {"algorithm.name=gossip"}), 3);
   EXPECT_EQ(Interval(1, both, {"mixing.every_steps=1"}), 1);
   EXPECT_EQ(Interval(1, both, {"mixing.every_steps=1", "algorithm.config.local_steps=9"}), 9);
 }
@@ -61,26 +64,49 @@ TEST_F(UpgradeTest, WithNeitherFieldTheFormatDecides) {
   EXPECT_EQ(Interval(1, "mixing { every_steps: 2 }", {"algorithm.name=slowmo"}), 48);
   EXPECT_EQ(Interval(2, "mixing { every_steps: 2 }", {"algorithm.name=slowmo"}), 2);
   EXPECT_EQ(Interval(2, "algorithm { name: 'slowmo' }"), 0);
-  EXPECT_THAT(notes_, ElementsAre(HasSubstr("took 48 local steps")));
 }
 
-TEST_F(UpgradeTest, ThePlaceholderForCompressionTakesOnlyWhatItTook) {
-  Interval(kFormatVersion, "", {"compression={name: \"none\" per: BUCKET}"});
-  EXPECT_THAT(notes_, ElementsAre(HasSubstr("compression is deprecated")));
-  EXPECT_THAT(SetExperimentField(&config_, "compression.name=top_k", &notes_).message(),
-              HasSubstr("use mixing.compressor"));
+TEST_F(UpgradeTest, AnAxisOverTheAlgorithmOfABaseWithLocalStepsIsRefused) {
+  const std::string sweep = absl::StrCat("base { ", kSeven, " } axis { path: 'algorithm.name' }");
+  EXPECT_THAT(std::string(ParseInFormat(6, sweep, "f", &config_).message()),
+              HasSubstr("f: the base has algorithm.config.local_steps, and an axis replaces"));
 }
 
-TEST_F(UpgradeTest, NotesOnDeprecatedFieldsAreAlsoListedApart) {
-  CHECK_OK(ParseText(kSeven, "f", &config_));
-  std::vector<std::string> apart;
-  for (const char* set : {"mixing.every_steps=2", "algorithm.config.local_steps=3",
-                          "algorithm.name=gossip", "compression.name=none"}) {
-    CHECK_OK(SetExperimentField(&config_, set, &notes_, &apart));
+TEST_F(UpgradeTest, LabelsAreNamesAndCompressionIsDropped) {
+  CHECK_OK(ParseInFormat(1, "compression { per: TENSOR } arm { label: 'a' }", "f", &config_));
+  EXPECT_EQ(config_.arm(0).name(), "a");
+  EXPECT_THAT(RewriteAssignments(1, config_, {"compression.name=none", "seed=2"}),
+              ElementsAre("seed=2"));
+}
+
+TEST_F(UpgradeTest, TodaysFormatHasNoRemovedField) {
+  for (const char* text : {kSeven, "compression { per: TENSOR }", "arm { label: 'a' }"}) {
+    EXPECT_THAT(std::string(ParseInFormat(kFormatVersion, text, "f", &config_).message()),
+                HasSubstr("has no field"));
   }
-  ASSERT_THAT(notes_,
-              ElementsAre(HasSubstr("replaces"), HasSubstr("dropped"), HasSubstr("compression")));
-  EXPECT_THAT(apart, ElementsAre(notes_[0], notes_[2]));
+}
+
+TEST_F(UpgradeTest, TheHashedTextOfAStoredRunHasItsRemovedFields) {
+  constexpr char kStored[] = R"(seed: 1
+algorithm {
+  name: "slowmo"
+  config {
+    [type.googleapis.com/starling.SlowMoConfig] {
+      local_steps: 48
+      beta: 0.5
+    }
+  }
+}
+compression {
+  name: "none"
+  per: TENSOR
+}
+train {
+  max_steps: 3
+}
+)";
+  CHECK_OK(ParseWithoutRemovedFields(kStored, "f", &config_));
+  EXPECT_EQ(HashedTextOfRun(PrintText(config_), kStored), kStored);
 }
 
 TEST_F(UpgradeTest, CorrectionsAreNamedForEarlierRunsThatTheyConcern) {

@@ -122,7 +122,7 @@ std::string ManifestText(const CheckpointManifest& manifest) {
 absl::StatusOr<CheckpointManifest> ParseManifest(const std::string& text, const std::string& path) {
   const absl::Status damaged =
       absl::DataLossError(absl::StrCat(path, " is damaged: its checksum does not fit"));
-  const auto json = Unseal(text);
+  auto json = Unseal(text);
   if (!json) {
     const absl::Status newer = FormatOfManifest(ReadJsonObject(path), "it").status();
     if (!absl::IsFailedPrecondition(newer)) return damaged;
@@ -131,6 +131,7 @@ absl::StatusOr<CheckpointManifest> ParseManifest(const std::string& text, const 
   CheckpointManifest manifest;
   ASSIGN_OR_RETURN(manifest.format, FormatOfManifest(*json, path));
   try {
+    CompleteCheckpointManifest(&*json);
     // get() would cut a fraction or a number that does not fit.
     const auto is_count = [&](const char* key, uint64_t most) {
       return json->at(key).is_number_unsigned() && json->at(key).get<uint64_t>() <= most;
@@ -142,8 +143,7 @@ absl::StatusOr<CheckpointManifest> ParseManifest(const std::string& text, const 
     manifest.step = json->at("step").get<int64_t>();
     manifest.workers = json->at("workers").get<int>();
     manifest.fingerprints = FingerprintsIn(*json);
-    // Checkpoints of older versions know of no changes.
-    manifest.changes = json->value("changes", std::vector<std::string>());
+    manifest.changes = json->at("changes").get<std::vector<std::string>>();
     manifest.metrics = json->at("metrics").get<std::map<std::string, std::string>>();
     manifest.data_parts = json->value("data_parts", "");
     manifest.config = json->at("config").get<std::string>();

@@ -15,8 +15,10 @@
 #include "core/files/file_io.h"
 #include "core/status.h"
 #include "experiments/launch/jobs.h"
+#include "experiments/plan/assignments.h"
 #include "experiments/plan/migration/earlier_defaults.h"
 #include "experiments/plan/migration/format.h"
+#include "experiments/plan/migration/removed_fields.h"
 #include "experiments/plan/migration/upgrade.h"
 #include "experiments/recipes/recipes.h"
 #include "glog/logging.h"
@@ -54,7 +56,8 @@ absl::StatusOr<int> LoadNamed(const RecipeUse& use, const std::string& sweep_fil
   int format = kFormatVersion;
   RETURN_IF_ERROR(kept == recipes.end()
                       ? LoadExperiment(place, config, locations, &format)
-                      : ParseText(kept->second, "recorded recipe " + place, config, locations));
+                      : ParseInFormat(definition->origin.format, kept->second,
+                                      "recorded recipe " + place, config, locations));
   if (kept == recipes.end() && !IsRecipe(place)) return format;
   recipes.emplace(place, PrintText(*config));
   definition->recipe_uses.push_back(use);
@@ -123,9 +126,6 @@ absl::Status TakeFromFile(const std::string& sweep_file, const Experiment& base,
   ASSIGN_OR_RETURN(const int format, LoadNamed({arm->base_file(), index, arm->set_size()},
                                                sweep_file, &file, nullptr, definition));
   if (format < definition->origin.format) UpgradeConfig(format, &file);
-  // Else the file's own mixing.every_steps, which follows, would replace its local_steps.
-  std::vector<std::string> notes;
-  if (!base.has_algorithm() && file.mixing().has_every_steps()) MoveDeprecatedFields(&file, &notes);
   std::vector<std::string> set = AssignmentsFrom(std::move(file), base);
   set.insert(set.end(), arm->set().begin(), arm->set().end());
   *arm->mutable_set() = {set.begin(), set.end()};
@@ -133,7 +133,7 @@ absl::Status TakeFromFile(const std::string& sweep_file, const Experiment& base,
   return absl::OkStatus();
 }
 
-// SetField, which also takes the deprecated fields of the base.
+// SetField, and SetExperimentField for the base.
 absl::Status SetSweepField(Sweep* sweep, absl::string_view assignment,
                            std::vector<std::string>* upgrade_notes) {
   std::vector<std::string> notes;
@@ -340,7 +340,8 @@ absl::StatusOr<SweepDefinition> ParseSweep(const std::string& text, const std::s
   ASSIGN_OR_RETURN(definition.origin.format, FormatOfText(text, file));
   Sweep* sweep = &definition.sweep;
   TextLocations locations;
-  const absl::Status parsed = ParseText(text, file, sweep, &locations);
+  const absl::Status parsed =
+      ParseInFormat(definition.origin.format, text, file, sweep, &locations);
   if (!parsed.ok() && (HasTopField(text, "model") || HasTopField(text, "train"))) {
     return absl::InvalidArgumentError(absl::StrCat(
         file, " is one experiment: starling train --config=", file,
@@ -348,8 +349,9 @@ absl::StatusOr<SweepDefinition> ParseSweep(const std::string& text, const std::s
   }
   RETURN_IF_ERROR(parsed);
   definition.base_locations = locations.Below("base");
+  if (origin != nullptr) definition.origin.format = origin->format;  // of its recorded recipes
   if (sweep->has_base_file()) RETURN_IF_ERROR(LoadBaseFile(file, &definition));
-  if (origin != nullptr) definition.origin.format = origin->format;
+  if (origin != nullptr) definition.origin.format = origin->format;  // whatever the file's is
   for (const std::string& assignment : set) {
     RETURN_IF_ERROR(
         WithContext(SetSweepField(sweep, assignment, &definition.upgrade_notes), "--set"));

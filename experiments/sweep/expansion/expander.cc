@@ -8,6 +8,8 @@
 #include "core/config/text.h"
 #include "core/status.h"
 #include "experiments/output/combination_label.h"
+#include "experiments/plan/assignments.h"
+#include "experiments/plan/migration/removed_fields.h"
 #include "experiments/plan/migration/upgrade.h"
 #include "experiments/plan/resolve_experiment.h"
 #include "experiments/sweep/expansion/metric_check.h"
@@ -118,7 +120,8 @@ std::string Expander::WhyExcluded(const Experiment& config) const {
     Experiment before = config, after = config;
     std::vector<std::string> notes;
     bool holds = true;
-    for (const std::string& when : exclusion.when()) {
+    const std::vector<std::string> conditions(exclusion.when().begin(), exclusion.when().end());
+    for (const std::string& when : RewriteAssignments(base_.format, config, conditions)) {
       holds = holds && SetExperimentField(&after, when, &notes).ok();
     }
     UpgradeConfig(base_.format, &after);

@@ -8,6 +8,7 @@
 #include "core/files/checksum.h"
 #include "experiments/plan/identity/identity.h"
 #include "experiments/plan/migration/earlier_defaults.h"
+#include "experiments/plan/migration/hashed_text.h"
 
 namespace starling {
 namespace {
@@ -25,7 +26,7 @@ void ClearPlaces(IdScheme scheme, Experiment* config) {
 
 }  // namespace
 
-std::string IdentityText(Experiment config, IdScheme scheme) {
+std::string IdentityText(Experiment config, IdScheme scheme, absl::string_view stored) {
   constexpr int kFormatOfIds = 2;
   OmitFieldsAddedAfter(kFormatOfIds, &config);
   ClearHow(&config);
@@ -35,17 +36,14 @@ std::string IdentityText(Experiment config, IdScheme scheme) {
     train->clear_bucket_mb();
   }
   ClearPlaces(scheme, &config);
-  std::string text = PrintText(config);
-  // Configs once had this field, always with these values. It stays part of the identity, so that
-  // sweeps from before go on where they stopped.
-  text.insert(text.find("\ntrain {") + 1, "compression {\n  name: \"none\"\n  per: TENSOR\n}\n");
-  return text;
+  return HashedTextOfRun(PrintText(config), stored);
 }
 
 std::string RunId(const Experiment& config, const Fingerprints& fingerprints,
-                  const std::vector<std::string>& assignments, IdScheme scheme) {
+                  const std::vector<std::string>& assignments, IdScheme scheme,
+                  absl::string_view stored) {
   std::string identity =
-      absl::StrCat(IdentityText(config, scheme), "data ", fingerprints.at("data"), "\n");
+      absl::StrCat(IdentityText(config, scheme, stored), "data ", fingerprints.at("data"), "\n");
   for (const auto& [name, fingerprint] : fingerprints) {
     // The partition follows from the config and the data.
     if (name == "data" || name == "partition" || scheme == IdScheme::kPaths) continue;

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/string_view.h"
 #include "experiments/plan/experiment.pb.h"
 #include "experiments/plan/identity/fingerprints.h"
 
@@ -23,12 +24,14 @@ enum class IdScheme {
 //  * the fingerprints of the data and of all files that the config names;
 //  * those `assignments` ("path=value") of the sweep that set a field which ClearHow clears,
 //    because a sweep over backends or over overlap compares times, so its runs need different ids.
+//
+// `stored` is as for HashedTextOfRun.
 std::string RunId(const Experiment& config, const Fingerprints& fingerprints,
                   const std::vector<std::string>& assignments,
-                  IdScheme scheme = IdScheme::kContents);
+                  IdScheme scheme = IdScheme::kContents, absl::string_view stored = {});
 
 // Returns the part of what RunId hashes that comes from the config.
-std::string IdentityText(Experiment config, IdScheme scheme);
+std::string IdentityText(Experiment config, IdScheme scheme, absl::string_view stored = {});
 
 }  // namespace starling
 

@@ -7,10 +7,10 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "core/config/text.h"
 #include "core/files/checksum.h"
 #include "core/files/file_io.h"
 #include "core/python/loaded_modules.h"
+#include "experiments/plan/migration/removed_fields.h"
 #include "experiments/plan/migration/upgrade.h"
 #include "experiments/plan/resolve_experiment.h"
 #include "experiments/record/module_record.h"
@@ -50,14 +50,14 @@ StoredRuns StoredRuns::Read(const std::string& folder) {
   for (std::filesystem::directory_iterator entry(folder, error), end; !error && entry != end;
        entry.increment(error)) {
     const std::string file = entry->path().string();
-    Run run{entry->path().stem().string(), {}};
+    Run run{entry->path().stem().string(), {}, {}};
     if (run.id.find('.') != std::string::npos) continue;
     runs.ids_.insert(run.id);
-    const std::string text = ReadFile(file).value_or("");
-    auto upgraded = ParseStoredConfig(text, file);
+    run.text = ReadFile(file).value_or("");
+    auto upgraded = ParseStoredConfig(run.text, file);
     std::vector<std::string> notes;
     if (!upgraded.ok() || !ResolveExperiment({}, &*upgraded, &notes).ok() ||
-        !ParseText(text, file, &run.config).ok()) {
+        !ParseWithoutRemovedFields(run.text, file, &run.config).ok()) {
       continue;
     }
     std::set<std::string> texts;
@@ -76,7 +76,7 @@ std::string StoredRuns::IdOf(const Experiment& config, const Fingerprints& finge
     for (auto found = begin; found != end; ++found) {
       // The config is the same. If the id is too, so are the data and the files.
       const Run& run = found->second;
-      if (RunId(run.config, fingerprints, assignments, scheme) == run.id) return run.id;
+      if (RunId(run.config, fingerprints, assignments, scheme, run.text) == run.id) return run.id;
     }
   }
   return id;

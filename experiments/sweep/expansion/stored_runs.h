@@ -31,7 +31,9 @@ class StoredRuns {
  private:
   struct Run {
     std::string id;
-    Experiment config;  // as it was stored, so that its id can be computed again
+    // Both as they were stored, so that the id can be computed again.
+    std::string text;
+    Experiment config;
   };
 
   std::string runs_folder_;

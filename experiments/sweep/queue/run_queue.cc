@@ -83,7 +83,7 @@ std::string FileChangedBefore(const SweepRun& run, const std::string& path) {
   try {
     read = FingerprintsIn(ParseJson(*text).at("run"));
   } catch (const Json::exception&) {
-    return "";  // a manifest of an older version
+    return "";  // A damaged manifest tells of no change.
   }
   for (const auto& [name, fingerprint] : read) {
     // Generated data, and with them partitions, differ between seeds.

@@ -27,6 +27,7 @@ starling_library(
         "//experiments/monitor",
         "//experiments/monitor:overhead_meter",
         "//experiments/plan",
+        "//experiments/plan/migration:format",
         "//experiments/record/checkpoints:average_of_files",
         "//experiments/record/checkpoints:checkpoint_directory",
         "//experiments/record/checkpoints:go_back",

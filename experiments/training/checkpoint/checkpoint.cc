@@ -23,6 +23,7 @@
 #include "core/state_tensors.h"
 #include "core/status.h"
 #include "data/parts/record.h"
+#include "experiments/plan/migration/format.h"
 #include "experiments/record/checkpoints/average_of_files.h"
 #include "experiments/record/checkpoints/go_back.h"
 #include "experiments/training/checkpoint/frozen_weights.h"
@@ -175,13 +176,15 @@ absl::Status Checkpointer::Load(int64_t step) {
   RETURN_IF_ERROR(comm_->recorder().VisitTotals(&totals));
   parts_.meter->NoteRestored();
   loader.IgnoreAll(kEstimate);
-  // Formats 1 and 2 have frozen weights here, and a stage also has those of the others.
+  // A stored file may have the frozen weights, which are loaded elsewhere.
   EachArray ignore([&](absl::string_view name, Buffer) {
     loader.Ignore(absl::StrCat("model/", name));
     return absl::OkStatus();
   });
   RETURN_IF_ERROR(parts_.model->VisitFrozen(&ignore));
-  if (manifest.format < 3 && StagesOf(plan_->config) > 1) loader.IgnoreAll("model/");
+  if (HasWeightsOfOtherStages(manifest.format) && StagesOf(plan_->config) > 1) {
+    loader.IgnoreAll("model/");
+  }
   return loader.CheckAllUsed();
 }
 

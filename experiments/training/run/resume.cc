@@ -9,12 +9,12 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/string_view.h"
-#include "core/config/text.h"
 #include "core/registry.h"
 #include "core/status.h"
 #include "experiments/plan/faults/faults.h"
 #include "experiments/plan/identity/identity.h"
 #include "experiments/plan/migration/corrections.h"
+#include "experiments/plan/migration/removed_fields.h"
 #include "experiments/plan/migration/upgrade.h"
 #include "experiments/plan/resolve_experiment.h"
 #include "experiments/record/checkpoints/find_weights.h"
@@ -52,7 +52,8 @@ absl::StatusOr<Experiment> ConfigOf(const CheckpointManifest& manifest) {
   Experiment config;
   TextLocations locations;
   std::vector<std::string> notes;
-  RETURN_IF_ERROR(ParseText(manifest.config, "its config", &config, &locations));
+  RETURN_IF_ERROR(
+      ParseInFormat(manifest.format, manifest.config, "its config", &config, &locations));
   UpgradeConfig(manifest.format, &config);
   RETURN_IF_ERROR(ResolveExperiment(locations, &config, &notes));
   return config;
