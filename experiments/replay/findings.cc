@@ -37,6 +37,7 @@ std::string CorrectionsText(const RecordedRun& run, const RunSymptoms& symptoms)
   std::string text;
   RunSymptoms all = symptoms;
   all.lacks_version = run.version.empty();
+  all.stored_config = run.config;
   for (const std::string& correction : CorrectionsSince(run.first_format, run.experiment, all)) {
     absl::StrAppend(&text, run.path, " was begun in format ", run.first_format, ", before the ",
                     correction, "\n");

@@ -102,6 +102,17 @@ constexpr Correction kCorrections[] = {
      [](const Experiment& config, const RunSymptoms&) {
        return IsOneOf(config.topology(), {"from_file", "edge_list"});
      }},
+    {7,
+     "the rule of overlapped_diloco has changed from its revision 1: SGD and decoupled weight "
+     "decay "
+     "act at the given rate, and spike_factor admits steps that are harmless or recur",
+     [](const Experiment& config, const RunSymptoms& symptoms) {
+       const std::string algorithm = PrintText(config.algorithm());
+       return IsOneOf(config.algorithm(), {"overlapped_diloco"}) &&
+              !absl::StrContains(symptoms.stored_config, "revision: 2") &&
+              (absl::StrContains(algorithm, "scale_inner_lr: true") ||
+               absl::StrContains(algorithm, "spike_factor:"));
+     }},
 };
 
 }  // namespace

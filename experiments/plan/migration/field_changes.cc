@@ -165,7 +165,6 @@ constexpr FieldChange kChanges[] = {
     {5, kAdded, "Train.gradient_norm_examples", ""},
 
     {6, kAdded, "built_in.OneBitConfig.stretch", ""},
-    {6, kAdded, "built_in.OverlappedDilocoConfig.revision", ""},
 
     {7, kAdded, "PythonModelConfig.save_counters", "false"},
     {7, kAdded, "TensorFileConfig.totals_as_example", "true"},

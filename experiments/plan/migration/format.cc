@@ -108,6 +108,13 @@ void CompleteCheckpointManifest(Json* manifest) {
 
 bool HasWeightsOfOtherStages(int format) { return format < 3; }
 
+std::vector<std::string> StateAddedAfter(int format) {
+  if (format >= 7) return {};
+  // Revision 1 of overlapped_diloco had none of these.
+  return {"algorithm/decay_scale", "algorithm/rate_halvings", "algorithm/recent_rejections",
+          "algorithm/stability"};
+}
+
 absl::StatusOr<std::optional<int>> FirstFormatOfRun(const std::string& directory) {
   ASSIGN_OR_RETURN(std::optional<int> first, FirstFormatOfOneRun(directory));
   std::error_code error;

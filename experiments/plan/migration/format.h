@@ -4,6 +4,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -32,6 +33,9 @@ void CompleteCheckpointManifest(Json* manifest);
 
 // Returns whether a worker's file of `format` has the frozen weights of other pipeline stages, too.
 bool HasWeightsOfOtherStages(int format);
+
+// Returns the state that a worker's file of `format` may lack. It then keeps its initial values.
+std::vector<std::string> StateAddedAfter(int format);
 
 // Returns the format in which the run in `directory` was begun; with arms, the oldest of theirs. It
 // is absent if no readable manifest tells.

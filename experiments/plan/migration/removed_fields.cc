@@ -34,6 +34,7 @@ constexpr absl::string_view kLocalStepsField = "local_steps";
 
 constexpr RemovedField kRemovedFromAlgorithms[] = {
     {7, "LocalSgdConfig", kLocalStepsField},
+    {7, "OverlappedDilocoConfig", "revision"},
     {7, "SlowMoConfig", kLocalStepsField},
 };
 

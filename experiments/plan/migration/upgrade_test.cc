@@ -121,5 +121,21 @@ TEST_F(UpgradeTest, CorrectionsAreNamedForEarlierRunsThatTheyConcern) {
               ElementsAre(HasSubstr("batch norm")));
 }
 
+TEST_F(UpgradeTest, OnlyTheFirstRevisionOfOverlappedDilocoHasAChangedRule) {
+  const auto corrections = [](const std::string& fields) {
+    const std::string text =
+        absl::StrCat("algorithm { name: 'overlapped_diloco' config { ", fields, " } }");
+    Experiment config;
+    CHECK_OK(ParseInFormat(6, text, "f", &config));
+    RunSymptoms symptoms;
+    symptoms.stored_config = text;
+    return CorrectionsSince(6, config, symptoms);
+  };
+  EXPECT_THAT(corrections("scale_inner_lr: true"), ElementsAre(HasSubstr("has changed")));
+  EXPECT_THAT(corrections("spike_factor: 10 revision: 1"), ElementsAre(HasSubstr("has changed")));
+  EXPECT_THAT(corrections("scale_inner_lr: true revision: 2"), IsEmpty());
+  EXPECT_THAT(corrections("delay: 1"), IsEmpty());
+}
+
 }  // namespace
 }  // namespace starling

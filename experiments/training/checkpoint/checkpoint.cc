@@ -171,6 +171,7 @@ absl::Status Checkpointer::Load(int64_t step) {
                      "before"));
   }
   WorkerFileLoader loader(parts_.layout, file.get());
+  for (const std::string& name : StateAddedAfter(manifest.format)) loader.SkipIfAbsent(name);
   RETURN_IF_ERROR(parts_.visit(&loader));
   PrefixVisitor totals("totals/", &loader);
   RETURN_IF_ERROR(comm_->recorder().VisitTotals(&totals));

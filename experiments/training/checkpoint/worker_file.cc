@@ -8,6 +8,7 @@
 namespace starling {
 
 absl::Status WorkerFileLoader::Visit(absl::string_view name, Buffer state) {
+  if (skipped_.count(std::string(name)) > 0) return absl::OkStatus();
   if (state.count != layout_->size) return VisitTensor(name, {state.count}, state);
   for (const TensorInfo& tensor : layout_->tensors) {
     RETURN_IF_ERROR(VisitTensor(absl::StrCat(name, "/", tensor.name), tensor.shape,
@@ -22,6 +23,11 @@ absl::Status WorkerFileLoader::VisitTensor(absl::string_view name, absl::Span<co
   RETURN_IF_ERROR(host.VisitTensor(name, shape, state));
   file_->ReleasePages();
   return absl::OkStatus();
+}
+
+void WorkerFileLoader::SkipIfAbsent(const std::string& name) {
+  const auto first = tensors_.lower_bound(name);
+  if (first == tensors_.end() || !absl::StartsWith(first->first, name)) skipped_.insert(name);
 }
 
 void WorkerFileLoader::IgnoreAll(const std::string& prefix) {

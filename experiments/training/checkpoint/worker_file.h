@@ -3,6 +3,7 @@
 #define EXPERIMENTS_TRAINING_CHECKPOINT_WORKER_FILE_H_
 
 #include <cstdint>
+#include <set>
 #include <string>
 
 #include "absl/status/status.h"
@@ -30,6 +31,9 @@ class WorkerFileLoader final : public StateVisitor {
     return loader_.VisitBytes(name, state);
   }
 
+  // Before loading: if the file lacks this state, it stays as it is.
+  void SkipIfAbsent(const std::string& name);
+
   // After loading: nobody needs this tensor, or those whose names begin with `prefix`.
   void Ignore(const std::string& name) { tensors_.erase(name); }
   void IgnoreAll(const std::string& prefix);
@@ -41,6 +45,7 @@ class WorkerFileLoader final : public StateVisitor {
   const SafetensorsFile* const file_;
   TensorMap tensors_;
   TensorLoader loader_;
+  std::set<std::string> skipped_;
 };
 
 }  // namespace starling

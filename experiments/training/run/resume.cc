@@ -258,7 +258,10 @@ absl::StatusOr<std::optional<ResumePoint>> FindResumePoint(const ResumeRequest& 
       notes->insert(notes->end(), manifest->changes.begin() + earlier_changes,
                     manifest->changes.end());
       notes->insert(notes->end(), advice.begin(), advice.end());
-      for (const std::string& correction : CorrectionsSince(manifest->format, plan.config)) {
+      RunSymptoms symptoms;
+      symptoms.stored_config = manifest->config;
+      for (const std::string& correction :
+           CorrectionsSince(manifest->format, plan.config, symptoms)) {
         notes->push_back(absl::StrCat("from here on the run has the ", correction));
       }
       return ResumePoint{source, *manifest};
