@@ -63,7 +63,7 @@ class Outcome {
   RunResult Result(std::optional<StopReason> stop) const;
 
   // Saves or restores the sums and the validations, so that a resumed run goes on with them.
-  // Checkpoints of older versions hold no validations, which is an error if the run needs them.
+  // A checkpoint without validations is an error if the run needs them.
   absl::Status VisitState(bool needs_validations, StateVisitor* visitor);
 
  private:

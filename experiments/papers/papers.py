@@ -71,7 +71,7 @@ def main(arguments):
     for place, name in enumerate(chosen, 1):
         paper = known[name]
         print("\n%d of %d: %s" % (place, len(chosen), paper.method), flush=True)
-        # A sweep refuses a directory that was begun with another base, such as an older release's.
+        # A sweep refuses a directory that was begun with another base.
         directory = root / "sweeps" / "papers" / ("%s-%s" % (name, results.task_id(root, paper)))
         code = run(paper, directory, flags)
         if code in STOPPED:

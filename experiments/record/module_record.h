@@ -17,7 +17,7 @@ namespace starling {
 
 // The file python_modules.json of a run. Names are those of the copies, such as "lab/rules.py".
 struct ModuleRecord {
-  // Returns nothing if the run has no readable record, as those of earlier releases.
+  // Returns nothing if the run has no readable record.
   static std::optional<ModuleRecord> Read(const std::string& directory);
   absl::Status Write(const std::string& directory) const;
 

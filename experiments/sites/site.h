@@ -44,7 +44,7 @@ struct SiteFolder {
   int store_members = 0;           // the first so many sites run etcd
   std::string store = kEtcdStore;  // one of the three names, or an absolute path
   bool added = false;              // after the first sites, whose folders do not name it
-  bool names_store = true;         // false in earlier releases' folders, which may lack etcd
+  bool names_store = true;         // A stored folder that names none may lack etcd.
   std::string relay{};             // as in site.proto
 
   int sites() const { return static_cast<int>(network.sites.size()); }

@@ -98,7 +98,7 @@ std::string TableOfSites(const RunView& view, const live::Run& run, const SiteFo
   return text;
 }
 
-// Releases have recorded no time.
+// A stored entry may have no time.
 std::string TimeOfEntry(const live::Entry& entry) {
   if (entry.unix_ms() == 0) return "";
   return absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", absl::FromUnixMillis(entry.unix_ms()),

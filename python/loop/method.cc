@@ -359,7 +359,7 @@ absl::Status CheckSameMethod(absl::string_view saved, const Experiment& config,
                              const std::set<std::string>& ignored) {
   Experiment before;
   RETURN_IF_ERROR(ParseWithoutRemovedFields(saved, "the saved method", &before));
-  Resolve(&before);  // A later release may have more fields.
+  Resolve(&before);  // The saved text may lack fields.
   // As with torch's Adam and AdamW, the moments do not depend on the form of the weight decay.
   if (absl::StrCat(before.optimizer().name(), "w") == config.optimizer().name()) {
     RETURN_IF_ERROR(DecoupleWeightDecay(&before));

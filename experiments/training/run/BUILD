@@ -31,6 +31,7 @@ starling_library(
         "//core:status",
         "//core/files:safetensors",
         "//experiments/plan",
+        "//experiments/plan/migration:format",
         "//experiments/training/rehearsal:dry_engine",
     ],
 )

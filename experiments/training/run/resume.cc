@@ -130,7 +130,7 @@ absl::Status CheckStateFits(const CheckpointDirectory& directory,
     if (on_several_disks && !std::filesystem::exists(directory.Path(manifest.step, name), error))
       continue;
     ASSIGN_OR_RETURN(const auto file, directory.OpenFile(manifest, name));
-    return CheckStateFits(plan, file->tensors());
+    return CheckStateFits(plan, file->tensors(), manifest.format);
   }
   return absl::OkStatus();
 }

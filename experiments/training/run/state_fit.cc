@@ -2,7 +2,9 @@
 
 #include <set>
 #include <string>
+#include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -14,6 +16,7 @@
 #include "core/state.h"
 #include "core/state_tensors.h"
 #include "core/status.h"
+#include "experiments/plan/migration/format.h"
 #include "experiments/training/rehearsal/dry_engine.h"
 
 namespace starling {
@@ -53,7 +56,7 @@ absl::StatusOr<std::set<std::string>> KeptBy(const Plan& plan) {
 
 }  // namespace
 
-absl::Status CheckStateFits(const Plan& plan, const TensorMap& saved) {
+absl::Status CheckStateFits(const Plan& plan, const TensorMap& saved, int format) {
   for (const TensorInfo& tensor : plan.layout.tensors) {
     const auto found = saved.find(absl::StrCat("parameters/", tensor.name));
     if (found == saved.end()) {
@@ -70,8 +73,9 @@ absl::Status CheckStateFits(const Plan& plan, const TensorMap& saved) {
   if (ReplicasOf(plan.config) > kLargestRehearsedWorld) return absl::OkStatus();
   ASSIGN_OR_RETURN(const std::set<std::string> needed, KeptBy(plan));
   const std::set<std::string> kept = KeptIn(saved);
+  const std::vector<std::string> optional = StateAddedAfter(format);
   for (const std::string& name : needed) {
-    if (kept.count(name) == 0) {
+    if (kept.count(name) == 0 && !absl::c_linear_search(optional, name)) {
       return absl::FailedPreconditionError(absl::StrCat("there is no ", name));
     }
   }

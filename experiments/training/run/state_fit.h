@@ -12,7 +12,7 @@ namespace starling {
 // the parameters with their shapes, and what the optimizer and the algorithm keep. Returns
 // FAILED_PRECONDITION with the first difference, such as "there is no optimizer/momentum".
 // With more than kLargestRehearsedWorld workers only the parameters are compared.
-absl::Status CheckStateFits(const Plan& plan, const TensorMap& saved);
+absl::Status CheckStateFits(const Plan& plan, const TensorMap& saved, int format);
 
 }  // namespace starling
 
