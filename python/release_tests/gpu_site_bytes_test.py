@@ -16,7 +16,7 @@ import starling
 import start_traffic
 import torch
 import torch.distributed as dist
-from starling._cli import _gpu_doctor
+from starling._doctor._method_checks import HOST_BYTES
 from starling._loop._handle import TrainingHandle
 from torch import nn
 
@@ -92,7 +92,7 @@ class SiteBytesTest(unittest.TestCase):
         large = measure(processes, 1 + TENSORS)
         each = {key: (large[key] - small[key]) / (TENSORS * SHAPE[0] * SHAPE[1]) for key in large}
         print(f"bytes per parameter with {processes} processes: {each}", flush=True)
-        for phase, budget in _gpu_doctor.HOST_BYTES.items():
+        for phase, budget in HOST_BYTES.items():
             # A float32 copy in just one more process would add 4.
             self.assertLess(each[phase], budget + 3, phase)
         self.assertAlmostEqual(each["gpu"], 4, delta=0.1)  # the weights and DDP's buckets

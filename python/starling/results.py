@@ -29,7 +29,7 @@ _SHOWN_NUMBERS = (
 
 
 def load(path: StrPath) -> "Run | Arms | Sweep":
-    """Opens the directory of a run or a sweep, finished or not, of this or an earlier release.
+    """Opens the directory of a run or a sweep, finished or not, whichever version wrote it.
 
     Raises:
         ConfigError: The directory holds neither.

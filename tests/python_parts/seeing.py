@@ -36,8 +36,6 @@ class SamePoint(starling.Algorithm):
 
 
 class Plain(SamePoint):
-    gathers, keeps_average = 3, ()  # These mean nothing to Starling, since they are no booleans.
-
     def step(self, w):
         w.update()
         self.mix(w.x)

@@ -44,6 +44,7 @@ starling_test(
         "//core/config:text",
         "//experiments:smallest_run",
         "//experiments/plan:resolve_experiment",
+        "//experiments/plan/migration:format_version",
         "//optim/algorithms/gossip",
         "//topology/complete",
         "//topology/ring",

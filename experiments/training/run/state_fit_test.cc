@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "core/config/text.h"
 #include "core/status.h"
+#include "experiments/plan/migration/format_version.h"
 #include "experiments/plan/resolve_experiment.h"
 #include "gtest/gtest.h"
 
@@ -49,14 +50,15 @@ TEST(StateFitTest, FitsSettingsThatLeaveItsShape) {
   const TensorMap saved = Saved(*PlanWith(""), {"optimizer/momentum"});
   for (const char* changed : {"", "optimizer.config.lr=3", "optimizer.config.momentum=0.5",
                               "topology.name=complete", "mixing.gamma=0.5", "seed=7"}) {
-    EXPECT_EQ(CheckStateFits(*PlanWith(changed), saved), absl::OkStatus()) << changed;
+    EXPECT_EQ(CheckStateFits(*PlanWith(changed), saved, kFormatVersion), absl::OkStatus())
+        << changed;
   }
 }
 
 TEST(StateFitTest, NamesTheFirstDifference) {
   const TensorMap saved = Saved(*PlanWith(""), {"optimizer/momentum"});
   const auto error = [&](const char* changed) {
-    const absl::Status status = CheckStateFits(*PlanWith(changed), saved);
+    const absl::Status status = CheckStateFits(*PlanWith(changed), saved, kFormatVersion);
     EXPECT_EQ(status.code(), absl::StatusCode::kFailedPrecondition) << changed;
     return std::string(status.message());
   };
@@ -65,9 +67,10 @@ TEST(StateFitTest, NamesTheFirstDifference) {
   EXPECT_EQ(error("train.dtype=F64"), "the parameter \"x0\" is F32 [20], not F64 [20]");
   EXPECT_EQ(error("model.config.dimension=30"), "the parameter \"x0\" is F32 [20], not F32 [15]");
   EXPECT_EQ(
-      CheckStateFits(*PlanWith(""), Saved(*PlanWith(""), {"optimizer/momentum", "loss_scale"})),
+      CheckStateFits(*PlanWith(""), Saved(*PlanWith(""), {"optimizer/momentum", "loss_scale"}),
+                     kFormatVersion),
       absl::FailedPreconditionError("nothing needs its loss_scale"));
-  EXPECT_EQ(CheckStateFits(*PlanWith(""), Saved(*PlanWith(""), {})),
+  EXPECT_EQ(CheckStateFits(*PlanWith(""), Saved(*PlanWith(""), {}), kFormatVersion),
             absl::FailedPreconditionError("there is no optimizer/momentum"));
 }
 

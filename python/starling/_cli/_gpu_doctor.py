@@ -17,13 +17,11 @@ from starling import _engine
 from starling._cli import _sync_estimate
 from starling._doctor import _auto_checks, _report
 from starling._doctor._loopback import Loopback
-from starling._doctor._method_checks import HOST_BYTES, check_methods, shortened
+from starling._doctor._method_checks import check_methods
 from starling._doctor._report import Log, Report
 from starling._doctor._sync_timing import time_synchronization
 from starling._errors import Error
 from starling._loop._prediction import PlannedJob, predict
-
-__all__ = ["HOST_BYTES", "main", "shortened"]  # The tests of releases import all three from here.
 
 
 def _device() -> torch.device:

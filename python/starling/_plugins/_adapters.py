@@ -82,14 +82,11 @@ class AlgorithmAdapter:
     def facts(self) -> dict[str, object]:
         algorithm = self._algorithm
         names = "needs_topology needs_symmetric needs_static takes_compressor own_local_rule"
+        names += " gathers directed_ok keeps_average"
         facts = {name: getattr(algorithm, name) for name in names.split()}
         for name, value in facts.items():
             if not isinstance(value, bool):
                 raise TypeError(f"{name} is {value!r}; it must be True or False")
-        # A class written for a release without these may use their names for something else.
-        facts["gathers"] = algorithm.gathers is True
-        facts["directed_ok"] = algorithm.directed_ok is True
-        facts["keeps_average"] = algorithm.keeps_average is not False
         # It is not inherited, because a subclass may give its clients more to do or to keep.
         state_names = vars(type(algorithm)).get("per_client_state")
         are_names = isinstance(state_names, tuple) and all(

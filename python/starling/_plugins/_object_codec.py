@@ -22,6 +22,7 @@ from starling import _torch_internals
 from starling._plugins import _contents
 from starling._plugins._contents import Content
 from starling._plugins._storages import Storage
+from starling._stored import _moved
 
 # Immutable types that can be rebuilt from their str().
 _BY_TEXT: dict[str, Any] = {
@@ -50,14 +51,6 @@ def _look_up(module: str, name: str) -> object:
     for word in name.split("."):
         found = getattr(found, word, None)
     return found
-
-
-def _look_up_in_packages(module: str, name: str) -> object:
-    """Finds what a release has saved that imported the user's file without its package."""
-    modules = [other for other in list(sys.modules) if other.endswith("." + module)]
-    found = [_look_up(other, name) for other in modules]
-    defined = [code for code in found if getattr(code, "__module__", None) in modules]
-    return defined[0] if len(defined) == 1 else None
 
 
 def _torch_type(name: str) -> torch.dtype:
@@ -234,7 +227,7 @@ class Decoder:
             case ["again", number]:
                 return self._decoded[number]
             case ["named", module, name]:
-                found = _look_up(module, name) or _look_up_in_packages(module, name)
+                found = _look_up(module, name) or _moved.in_packages(module, name, _look_up)
                 if not callable(found):
                     raise LookupError(f"{module}.{name}")
                 if not _is_trusted(found):
