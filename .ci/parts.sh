@@ -39,7 +39,7 @@ parts() { /usr/bin/python3 -m tools.checks.parts "$@"; }
 # cached [--names] [PATHSPEC...] -- COMMAND... reuses the command's result while these files stay.
 cached() { /usr/bin/python3 -m tools.checks.cached "$@"; }
 
-# Lint, the last release's tests and the record of passes need old commits.
+# Lint and the record of passes need old commits.
 fetch_history() {
   [ "$(git rev-parse --is-shallow-repository)" != true ] || git fetch --quiet --unshallow
 }

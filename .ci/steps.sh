@@ -151,7 +151,7 @@ locked_environment() {
     ./bazelw test --noshow_progress //core/config/... //core/ops/... //data/formats/... \
       //python:import_test
     ./starling train --config=quickstart_synthetic
-    tests/own_workspace.sh --train'
+    tests/own_workspace.sh'
 }
 
 # GCC reads each file by itself, which finds a missing #include. With -Xpreprocessor only the compiler

@@ -44,7 +44,6 @@ starling_test(
 
 starling_library(
     name = "compute_times",
-    visibility = ["//visibility:public"],
     deps = [":cluster_cc_proto", "//core/random", "//third_party/glog"],
 )
 
@@ -52,17 +51,15 @@ starling_test(name = "compute_times_test", deps = [":compute_times"])
 
 starling_library(
     name = "message_times",
-    visibility = ["//visibility:public"],
     deps = ["//core:quantiles", "//third_party/glog"],
 )
 
 starling_test(name = "message_times_test", deps = [":message_times"])
 
-starling_library(name = "exchange_plan", visibility = ["//visibility:public"])
+starling_library(name = "exchange_plan")
 
 starling_library(
     name = "exchange_costs",
-    visibility = ["//visibility:public"],
     deps = [":cluster", "//third_party/glog", "//topology"],
 )
 
@@ -79,7 +76,6 @@ starling_test(
 
 starling_library(
     name = "recursion",
-    visibility = ["//visibility:public"],
     deps = [
         ":compute_times",
         ":exchange_costs",
@@ -93,7 +89,6 @@ starling_test(name = "recursion_test", deps = [":closed_forms", ":exchange_plan"
 
 starling_library(
     name = "closed_forms",
-    visibility = ["//visibility:public"],
     deps = [":exchange_costs", ":exchange_plan", ":recursion"],
 )
 
@@ -129,7 +124,6 @@ starling_test(
 
 starling_library(
     name = "runtime_model",
-    visibility = ["//visibility:public"],
     deps = [
         ":closed_forms",
         ":cluster",
@@ -163,7 +157,6 @@ starling_test(
 
 starling_library(
     name = "nccl_tests",
-    visibility = ["//visibility:public"],
     deps = [":cluster_cc_proto", "//core:quantiles", "//core:status", "//core/files:file_io"],
 )
 
@@ -173,7 +166,6 @@ exports_files(["published.csv"])
 
 starling_library(
     name = "step_measurements",
-    visibility = ["//visibility:public"],
     deps = [
         ":exchange_plan",
         "//core:registry",
@@ -199,7 +191,6 @@ starling_test(
 
 starling_library(
     name = "fit",
-    visibility = ["//visibility:public"],
     deps = [
         ":cluster",
         ":cluster_cc_proto",
@@ -229,7 +220,6 @@ starling_test(
 starling_library(
     name = "fit_testing",
     testonly = True,
-    visibility = ["//visibility:public"],
     deps = [
         ":cluster",
         ":cluster_cc_proto",

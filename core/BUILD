@@ -1,5 +1,4 @@
 load("//core:library.bzl", "starling_library", "starling_test")
-load("//tools/deprecated:labels.bzl", "deprecated_aliases")
 
 package(default_visibility = ["//:__subpackages__"])
 
@@ -76,7 +75,6 @@ starling_library(name = "clock", visibility = ["//visibility:public"])
 
 starling_library(
     name = "plugin_table",
-    visibility = ["//visibility:public"],
     deps = ["//core/config:nearest", "//third_party/glog", "//third_party/protobuf"],
 )
 
@@ -108,7 +106,7 @@ starling_library(name = "events")
 
 starling_test(name = "events_test", deps = [":events"])
 
-starling_library(name = "cpu_level", visibility = ["//visibility:public"], deps = [":events"])
+starling_library(name = "cpu_level", deps = [":events"])
 
 starling_library(name = "installed", srcs = [], visibility = ["//:__subpackages__"])
 
@@ -138,5 +136,3 @@ starling_library(
     visibility = ["//visibility:public"],
     deps = [":cpu_level", ":status", "//third_party/gtest"],
 )
-
-deprecated_aliases()

@@ -10,12 +10,10 @@
 
 makes :choco from choco.cc, :choco_proto and :choco_cc_proto from choco.proto, and :choco_test from
 choco_test.cc. `./bazelw run //tools:new_plugin` writes all of these files (docs/plugins.md).
-Labels of release 4f9cbba are translated, with a warning (tools/deprecated).
 """
 
 load("//third_party/cuda:cuda_library.bzl", "cuda_library", "with_cuda")
 load("//third_party/unity:batches.bzl", "BATCHED")
-load("//tools/deprecated:labels.bzl", "forwarding_headers", "translate")
 load(":library.bzl", "starling_library", "starling_test")
 
 def _starling(label):
@@ -45,7 +43,7 @@ def plugin_library(
       srcs: replaces [<name>.cc]. One of the files registers the plug-in.
       proto: replaces <name>.proto, the file with its config message, which may import
         core/config/options.proto, core/config/plugin_ref.proto and google/protobuf/any.proto. Use ""
-        for a plug-in that has nothing to configure. With `srcs` and no such file, "" is the default.
+        for a plug-in that has nothing to configure.
       proto_deps: proto_libraries of other files that it imports.
       hdrs: headers for its own test. No other plug-in may include them.
       deps: other libraries that the sources include, apart from Abseil.
@@ -57,18 +55,8 @@ def plugin_library(
         then compiled with the options that these need, and left out under sanitizers.
       **kwargs: passed on to cc_library.
     """
-    # Only plug-ins written for 4f9cbba spell out the default of `proto`.
-    headers = forwarding_headers([[interface], deps, test_deps], always = proto == name + ".proto")
-    if proto == None:
-        # 4f9cbba required `srcs`, and leaving `proto` out meant that the macro declares no message.
-        has_own = srcs and (native.existing_rule(name + "_proto") or not native.glob([name + ".proto"]))
-        proto = "" if has_own else name + ".proto"
+    proto = name + ".proto" if proto == None else proto
     srcs = srcs or [name + ".cc"]
-    interface, test_main = translate([interface, test_main])
-    deps, proto_deps, test_deps = translate(deps) + headers, translate(proto_deps), translate(test_deps)
-    if headers:
-        # Mixer::SetTopology returned nothing in 4f9cbba, and in this tree warnings are errors.
-        kwargs["copts"] = kwargs.get("copts", []) + ["-Wno-error=unused-result"]
     protos = []
     if proto:
         native.proto_library(

@@ -1,5 +1,4 @@
 load("//core:library.bzl", "starling_library", "starling_test")
-load("//tools/deprecated:labels.bzl", "deprecated_aliases")
 
 package(default_visibility = ["//:__subpackages__"])
 
@@ -43,7 +42,6 @@ starling_test(name = "partition_test", deps = [":partition"])
 
 starling_library(
     name = "sampler",
-    visibility = ["//visibility:public"],
     deps = [":partition", "//core/random", "//third_party/glog"],
 )
 
@@ -73,13 +71,12 @@ starling_test(
     deps = [":graph_parts", ":partition", "//data/testing:test_graph"],
 )
 
-starling_library(name = "bleu", visibility = ["//visibility:public"])
+starling_library(name = "bleu")
 
 starling_test(name = "bleu_test", deps = [":bleu"])
 
 starling_library(
     name = "token_sampler",
-    visibility = ["//visibility:public"],
     deps = [":partition", ":sampler", "//core/random", "//third_party/glog"],
 )
 
@@ -133,5 +130,3 @@ starling_test(name = "own_examples_test", deps = [":own_examples"])
 starling_library(name = "group_numbers")
 
 starling_test(name = "group_numbers_test", deps = [":group_numbers"])
-
-deprecated_aliases()

@@ -94,8 +94,3 @@ alias(name = "site", actual = "//tools/manual")
 
 # Rewrites the generated pages:  ./bazelw run //docs:reference
 alias(name = "reference", actual = "//tools/manual:write_reference")
-
-# The labels of pages that have moved (redirects.txt).
-alias(name = "gpus.md", actual = "clusters.md", visibility = ["//tests:__subpackages__"])
-
-alias(name = "own.md", actual = "models.md", visibility = ["//tests:__subpackages__"])

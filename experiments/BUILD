@@ -2,7 +2,6 @@ load("//core:library.bzl", "starling_library", "starling_test")
 load("//experiments:experiment.bzl", "DEFAULT_PLUGINS", "VERBS", "starling_experiment", "starling_sweep")
 load("//third_party/cuda:cuda_library.bzl", "with_cuda")
 load("//third_party/unity:batches.bzl", "unity_batches")
-load("//tools/deprecated:labels.bzl", "deprecated_aliases")
 
 package(default_visibility = ["//experiments:__subpackages__", "//python:__subpackages__", "//tests:__subpackages__"])
 
@@ -111,5 +110,3 @@ starling_library(
         "//optim/schedules/constant",
     ],
 )
-
-deprecated_aliases()

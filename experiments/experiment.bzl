@@ -21,7 +21,6 @@ load("//experiments/sweep:plugins.bzl", "LAUNCHER_PLUGINS")
 load("//models:plugins.bzl", "MODEL_PLUGINS")
 load("//optim:plugins.bzl", "ALGORITHM_PLUGINS", "OPTIMIZER_PLUGINS", "SCHEDULE_PLUGINS")
 load("//third_party/unity:link.bzl", "from_batches")
-load("//tools/deprecated:labels.bzl", "translate")
 load("//topology:plugins.bzl", "TOPOLOGY_PLUGINS")
 
 # Returns a label that means this repository in any workspace.
@@ -83,8 +82,7 @@ def starling_experiment(name, plugins = DEFAULT_PLUGINS, config = None, verbs = 
 
     Args:
       name: of the target.
-      plugins: labels of the plug-ins to link. DEFAULT_PLUGINS are all of Starling's own. Labels of
-        release 4f9cbba are translated, with a warning (tools/deprecated).
+      plugins: labels of the plug-ins to link. DEFAULT_PLUGINS are all of Starling's own.
       config: a .textproto that becomes part of the binary, which trains it when started without
         a verb. Without one the binary needs a verb, as `starling train --config=FILE`.
       verbs: the verbs that the binary has. A binary with fewer verbs is built faster.
@@ -125,6 +123,6 @@ def _starling_binary(name, plugins, verbs, config, is_sweep, kwargs):
         ] + [
             _starling(VERBS[verb])
             for verb in verbs
-        ] + translate(plugins), kwargs),
+        ] + plugins, kwargs),
         **kwargs
     )

@@ -1,5 +1,4 @@
 load("//core:library.bzl", "starling_library", "starling_test")
-load("//tools/deprecated:labels.bzl", "deprecated_aliases")
 
 package(default_visibility = ["//:__subpackages__"])
 
@@ -51,7 +50,7 @@ starling_library(
 
 starling_test(name = "beam_search_test", deps = [":beam_search", "//core/random"])
 
-starling_library(name = "versions", visibility = ["//visibility:public"])
+starling_library(name = "versions")
 
 starling_library(
     name = "language",
@@ -121,8 +120,6 @@ starling_library(
         "//data:dataset",
     ],
 )
-
-deprecated_aliases()
 
 starling_library(name = "model_size", deps = [":model", "//core/memory:fit"])
 

@@ -1,6 +1,5 @@
 load("//core:library.bzl", "starling_library", "starling_test")
 load("//topology:plugins.bzl", "TOPOLOGY_PLUGINS")
-load("//tools/deprecated:labels.bzl", "deprecated_aliases")
 
 package(default_visibility = ["//:__subpackages__"])
 
@@ -55,5 +54,3 @@ starling_test(
         "//core:registry",
     ] + TOPOLOGY_PLUGINS,
 )
-
-deprecated_aliases()

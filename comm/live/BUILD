@@ -361,18 +361,3 @@ starling_test(
         "//core/files:test_files",
     ],
 )
-
-# Former labels of renamed libraries.
-[alias(
-    name = old,
-    actual = new,
-) for old, new in {
-    "all_or_nothing": ":atomic_collectives",
-    "excuses": ":wait_notices",
-    "feeds": ":state_transfer",
-    "ledger": ":membership_log",
-    "once_store": ":write_once_store",
-    "once_directory": ":directory_store",
-    "reporter": ":job_report",
-    "roster": ":membership_agent",
-}.items()]

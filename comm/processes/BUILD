@@ -94,62 +94,6 @@ starling_test(
     ],
 )
 
-# Frozen, for programs of earlier releases. Starling's own must link neither this nor its messages
-# (tests/layering/query.sh).
-starling_library(
-    name = "meeting",
-    srcs = ["meeting.cc", "meeting_identities.cc", "meeting_rules.cc"],
-    hdrs = ["meeting.h", "meeting_identities.h", "meeting_rules.h"],
-    batched = False,
-    visibility = ["//visibility:public"],
-    deps = [
-        ":control_channel",
-        ":gathering",
-        ":key_check",
-        ":meeting_cc_proto",
-        ":meeting_endpoints",
-        ":meeting_place",
-        ":names",
-        ":network",
-        ":sockets",
-        "//core:clock",
-        "//core:status",
-        "//core/files:file_io",
-        "//third_party/zeromq",
-    ],
-)
-
-starling_library(
-    name = "meeting_endpoints",
-    batched = False,
-    deps = [":names", "//core/files:file_io"],
-)
-
-starling_proto(name = "meeting")
-
-starling_test(
-    name = "meeting_test",
-    tags = ["zeromq"],
-    deps = [
-        ":control_channel",
-        ":gathering",
-        ":meeting",
-        ":meeting_endpoints",
-        "//core:clock",
-        "//core:status",
-        "//core/files:file_io",
-        "//core/files:test_files",
-        "//third_party/zeromq",
-    ],
-)
-
-starling_test(name = "meeting_rules_test", deps = [":meeting"])
-
-starling_test(
-    name = "meeting_histories_test",
-    deps = [":meeting", ":meeting_cc_proto", "//core:status", "//core:test_sample", "//core/random"],
-)
-
 starling_library(
     name = "meeting_place",
     deps = [":network", "//core:status", "//core/files:file_io"],

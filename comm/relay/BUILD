@@ -45,11 +45,3 @@ starling_library(
         "//third_party/sodium",
     ],
 )
-
-# Former labels of renamed libraries.
-[alias(
-    name = old,
-    actual = new,
-) for old, new in {
-    "loss_inquiry": ":failure_detector",
-}.items()]

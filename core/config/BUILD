@@ -22,13 +22,12 @@ starling_proto(
     deps = ["@com_google_protobuf//:any_proto"],
 )
 
-starling_library(name = "nearest", visibility = ["//visibility:public"])
+starling_library(name = "nearest")
 
 starling_library(name = "error_collector", srcs = [], deps = ["//third_party/protobuf"])
 
 starling_library(
     name = "fields",
-    visibility = ["//visibility:public"],
     deps = [
         ":error_collector",
         ":nearest",
@@ -40,11 +39,10 @@ starling_library(
     ],
 )
 
-starling_library(name = "problem", visibility = ["//visibility:public"])
+starling_library(name = "problem")
 
 starling_library(
     name = "resolve",
-    visibility = ["//visibility:public"],
     deps = [
         ":fields",
         ":options_cc_proto",
@@ -93,7 +91,6 @@ starling_library(
 starling_library(
     name = "text",
     srcs = ["dropped_settings.cc", "dropped_settings.h", "set_field.cc", "text.cc"],
-    visibility = ["//visibility:public"],
     deps = [
         ":fields",
         ":problem",

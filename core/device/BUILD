@@ -21,7 +21,6 @@ starling_test(
 
 starling_library(
     name = "deferred_number",
-    visibility = ["//visibility:public"],
     deps = [
         ":arena",
         ":device",
@@ -47,7 +46,6 @@ starling_test(
 
 starling_library(
     name = "host_state",
-    visibility = ["//visibility:public"],
     deps = [":device", "//core:buffer", "//core:state", "//core:status", "//core/ops"],
 )
 
@@ -104,7 +102,6 @@ starling_library(
 starling_library(
     name = "elements",
     srcs = [],
-    visibility = ["//visibility:public"],
     deps = ["//core/ops:number", "//core/random:philox"],
 )
 

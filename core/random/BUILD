@@ -20,7 +20,6 @@ starling_test(name = "random_test", deps = [":random"])
 starling_library(
     name = "random_words",
     batched = False,  # Highway includes it once for each kind of vector unit.
-    visibility = ["//visibility:public"],
     deps = [":philox", "//third_party/hwy"],
 )
 

@@ -223,12 +223,3 @@ starling_library(
         "//experiments/training/history:elastic_trainer",
     ],
 )
-
-# Former labels of renamed libraries.
-[alias(
-    name = old,
-    actual = new,
-) for old, new in {
-    "keep_worker": ":worker_supervisor",
-    "own_checkpoints": ":local_checkpoints",
-}.items()]

@@ -311,12 +311,3 @@ exports_files(
     ],
     visibility = ["//python/release_tests:__pkg__"],
 )
-
-# Former labels of renamed libraries.
-[alias(
-    name = old,
-    actual = new,
-) for old, new in {
-    "wire_communicator": ":torch_communicator",
-    "share_communicator": ":splitting_communicator",
-}.items()]

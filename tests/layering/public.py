@@ -1,19 +1,16 @@
 """Holds the table of public headers and labels in docs/plugin_reference.md to the BUILD files.
 
-The table may gain a header only if a plug-in's template needs it.
+The table may lose no released header, and gain one only if a plug-in's template needs it.
 """
 
-import ast
 import os
 import re
 
 from tests.layering import rules
 
 PAGE = "docs/plugin_reference.md"
-DEPRECATED = "tools/deprecated/table.bzl"
 TEMPLATES = "tools/new_plugin/"
-# What the releases made public. The first is left out, because it had no internal headers yet.
-RELEASED = re.compile(r"tests/releases/programs/(?!4f9cbba)\w+/exports\.txt")
+RELEASED = "tests/releases/programs/headers.txt"
 # Visible to all only because starling_experiment links them into users' programs.
 LINKED_BY_MACROS = ("//experiments/commands", "//experiments/launch:built_in_config")
 
@@ -54,12 +51,6 @@ def _visible(tree: rules.Tree) -> Files:
     return visible
 
 
-def _internal(tree: rules.Tree) -> list[str]:
-    """Returns the labels that are visible only because an earlier release exported them."""
-    table = re.search(r"^INTERNAL = (\[.*?\])", "\n".join(tree.lines(DEPRECATED)), re.M | re.S)
-    return ast.literal_eval(table.group(1)) if table else []
-
-
 def documented(tree: rules.Tree) -> list[str]:
     """Returns problems in the form of rules.py."""
     listed, visible = _listed(tree), _visible(tree)
@@ -72,7 +63,7 @@ def documented(tree: rules.Tree) -> list[str]:
                 f"{PAGE}:1: {label} is listed with {sorted(files)}, but exports "
                 f"{sorted(visible[label])}"
             )
-    for label in sorted(visible.keys() - listed.keys() - set(_internal(tree))):
+    for label in sorted(visible.keys() - listed.keys()):
         if not label.startswith(LINKED_BY_MACROS):
             problems.append(f"{PAGE}:1: {label} is public; list it, or narrow its visibility")
     return problems
@@ -91,15 +82,25 @@ def _reached_by_templates(tree: rules.Tree) -> set[str]:
     return reached
 
 
+def _paths(tree: rules.Tree) -> set[str]:
+    return {
+        f"{label[2:].partition(':')[0]}/{file}"
+        for label, files in _listed(tree).items()
+        for file in files
+    }
+
+
 def needed(tree: rules.Tree) -> list[str]:
-    """Returns a problem for each public header that no release had and no template needs."""
-    allowed = _reached_by_templates(tree)
-    for file in filter(RELEASED.fullmatch, tree.files):
-        allowed.update(" ".join(tree.lines(file)).replace(".pb.h", ".proto").split())
+    """Returns a problem for each public header that the release lacked and no template needs."""
+    allowed = _reached_by_templates(tree) | set(tree.lines(RELEASED))
     return [
         f"{PAGE}:1: {path} is newly public, but no template in {TEMPLATES} needs it; keep it "
-        "internal, because what is public can never change"
-        for label, files in sorted(_listed(tree).items())
-        for file in sorted(files)
-        if (path := f"{label[2:].partition(':')[0]}/{file}") not in allowed
+        "internal, because users rely on what is public"
+        for path in sorted(_paths(tree) - allowed)
     ]
+
+
+def vanished(tree: rules.Tree) -> list[str]:
+    """Returns a problem for each released header that the table lacks."""
+    missing = set(filter(None, tree.lines(RELEASED))) - _paths(tree)
+    return [f"{PAGE}:1: {path} is in {RELEASED}, but is not public" for path in sorted(missing)]

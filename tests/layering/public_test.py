@@ -11,7 +11,6 @@ BUILD = """
 package(default_visibility = ["//visibility:public"])
 starling_library(name = "a", hdrs = ["a.h", "a-inl.h"])
 starling_library(name = "main", hdrs = [])
-starling_library(name = "old")
 starling_library(name = "hidden", visibility = ["//:__subpackages__"])
 starling_proto(name = "a")
 starling_test(name = "a_test")
@@ -24,7 +23,7 @@ def problems(entries, check=public.documented, more=()):
     files = {
         "core/BUILD": BUILD,
         public.PAGE: f"| `//core` | {entries} |\n",
-        public.DEPRECATED: 'INTERNAL = [\n    "//core:old",\n]\n',
+        public.RELEASED: "",
         **dict(more),
     }
     for path, text in files.items():
@@ -67,10 +66,15 @@ class PublicTest(unittest.TestCase):
         through_a = {"core/a.h": '#include "core/a-inl.h"\n#include "core/a.pb.h"'}
         self.assertEqual(unneeded(through_a), everything)
         self.assertEqual(unneeded(template | through_a), [])
-        exports = "//core:a core/a.h core/a-inl.h\n//core:a_cc_proto core/a.pb.h"
-        self.assertEqual(unneeded({"tests/releases/programs/09275f9/exports.txt": exports}), [])
-        first = {"tests/releases/programs/4f9cbba/exports.txt": exports}
-        self.assertEqual(unneeded(first), everything)
+        self.assertEqual(unneeded({public.RELEASED: "\n".join(everything)}), [])
+
+    def test_a_released_header_stays_public(self):
+        released = {public.RELEASED: "core/a.h\ncore/a.proto\n"}
+        self.assertEqual(problems(ENTRIES, public.vanished, released), [])
+        self.assertEqual(
+            problems("`a.h`", public.vanished, released),
+            [f"core/a.proto is in {public.RELEASED}, but is not public"],
+        )
 
 
 if __name__ == "__main__":

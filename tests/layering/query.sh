@@ -1,9 +1,8 @@
 #!/bin/bash
 # Proves on Bazel's own graph that no folder depends on one above it and no plug-in on another.
 # rules.py checks the #include lines; this sees every path between targets. Tests are left out, since
-# one may run what it tests in a simulated cluster, and so are the aliases of deprecated labels. It
-# also finds test files that no test runs. A test cannot call Bazel, so .ci/run calls this:
-# tests/layering/query.sh
+# one may run what it tests in a simulated cluster. It also finds test files that no test runs. A
+# test cannot call Bazel, so .ci/run calls this: tests/layering/query.sh
 set -u
 cd -- "$(dirname -- "$0")/../.." || exit 1
 
@@ -38,7 +37,7 @@ forbid() {
   none "$from/ must not depend on $*" \
     "let own = $(targets "$from") in somepath(
       \$own - kind('_test|test_suite|clang_objects|unity_deps|test_source', \$own)
-        - filter('_test_alone$', \$own) - attr(tags, deprecated, \$own),
+        - filter('_test_alone$', \$own),
       $(targets "$@"))"
 }
 
@@ -56,9 +55,6 @@ none 'in comm/ only comm/backends/sim may depend on cluster' \
   "somepath($(targets comm) - $(targets comm/backends/sim) - $shared, $(targets cluster))"
 none 'no plug-in depends on another' \
   'attr(tags, starling_plugin, deps(labels(deps, attr(tags, starling_plugin, //...))))'
-none 'the program and the Python package do not link the frozen Meeting' \
-  'somepath(//experiments:starling + //experiments:main + //python:package + //python/native:all,
-    //comm/processes:meeting + //comm/processes:meeting_proto)'
 none 'a test that uses LibTorch needs the tag torch, by which sanitizers leave it out' \
   "somepath(tests(//...) - $shared + filter('_test_alone$', //...)
     - attr(tags, '\b(torch|mpi|manual)\b', //...), //third_party/torch)"

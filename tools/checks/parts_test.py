@@ -162,9 +162,9 @@ class RecordTest(Repository):
         self.assertEqual(self.planned(), ["core", "data"])
 
     def test_the_second_release_after_a_pass_makes_it_due(self):
-        write(f"tests/releases/programs/{self.first_commit}/probe.txt")
+        write(f"tests/releases/stored/{self.first_commit}.fields.txt")
         for expected in [], ["core", "data"]:
-            write(f"tests/releases/programs/{commit()}/probe.txt")
+            write(f"tests/releases/stored/{commit()}.fields.txt")
             self.assertEqual(self.planned("--due"), expected)
 
     def test_a_part_without_a_known_commit_is_due(self):

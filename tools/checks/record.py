@@ -10,8 +10,8 @@ from tools.checks.table import Row, TableError
 PATH = Path(".ci/passed.txt")
 MOST_LINES = 500
 MOST_RELEASES = 1
-# Each release has a folder here, which is named by its commit.
-_RELEASES = Path("tests/releases/programs")
+# Each release has a file COMMIT.fields.txt here.
+_RELEASES = Path("tests/releases/stored")
 _COMMIT = re.compile(r"[0-9a-f]{7,40}")
 _HEADING = "# The commit of each part's last pass. .ci/release writes this file; commit it.\n"
 
@@ -88,8 +88,7 @@ def _changed_lines(commit: str, folders: list[str]) -> int:
 
 
 def _later_releases(commit: str) -> int:
-    names = [folder.name for folder in _RELEASES.glob("*")]
-    releases = tuple(filter(_COMMIT.fullmatch, names))
+    releases = tuple(file.name.partition(".")[0] for file in _RELEASES.glob("*.fields.txt"))
     return sum(later.startswith(releases) for later in _git_lines("rev-list", f"{commit}..HEAD"))
 
 

@@ -43,8 +43,7 @@ done
 """
 )
 PROGRAMS = """tests/layering/query.sh tests/new_plugins.sh tests/own_workspace.sh
-tests/releases/programs/check.sh third_party/install-packages tools/checks/test_tags.sh tools/lint
-bin/dpkg-query""".split()
+third_party/install-packages tools/checks/test_tags.sh tools/lint bin/dpkg-query""".split()
 SCRIPTS_IN_PYTHON = """tools/checks/membership.py tools/lint_test.py tools/wheel/clean_root.py
 tools/wheel/pinned_packages.py""".split()
 
@@ -68,7 +67,6 @@ class Scripts(Repository):
             write_program(name, "#!/bin/sh\n" if name.startswith("bin/") else LOGGING)
         for name in SCRIPTS_IN_PYTHON:
             write(name, f"print({name!r}, file=open('calls.log', 'a'))")
-        write("tools/wheel/last_release.py", 'RELEASE = "0123abcd"\n')
         self.head = commit()
         os.environ["PATH"] = f"{os.getcwd()}/bin:{os.environ['PATH']}"
         os.environ["CUDA_HOME"] = f"{os.getcwd()}/cuda"
@@ -90,7 +88,7 @@ class GateTest(Scripts):
         for step in table.read().gate.steps:
             self.assertIn(" ".join(step.tests) + "\n", calls)
         self.assertIn("tools/lint --without=C++\n", calls)
-        self.assertIn("tools/lint --only=C++ --clean-at=0123abcd\n", calls)
+        self.assertRegex(calls, r"tools/lint --only=C\+\+ --clean-at=[0-9a-f]{8}\n")
         self.assertNotIn("debian-packages-test.txt", calls)
         self.assertRegex(Path("packages.log").read_text(), r"\A(.*-gate.txt\n)+\Z")
         self.assertRegex(output, r"\nThese parts are due.* toolchains\n12 passed, 0 failed\n\Z")
@@ -153,11 +151,7 @@ class ReleaseTest(Scripts):
         for step, systems in ("oldest-wheel", 2), ("package-with-pypi", 1):
             self.assertEqual(self.run_script(".ci/release", step)[1].count("clean_root"), systems)
 
-    def test_the_names_of_version_0_6_are_known(self):
-        names = """last-release two-labs lint full-products cuda cuda-with-pip-torch
-        attention-with-pip-torch tests-by-gcc new-plugins own-workspace wheel package-with-pypi
-        oldest-wheel wheel-with-conda-torch locked-environment address-and-undefined threads"""
-        self.assertLessEqual(set(names.split()), set(table.read().names()))
+    def test_an_unknown_name_is_refused(self):
         output, calls = self.run_script(".ci/release", "absent", code=1)
         self.assertIn("there is no part or step absent", output)
         self.assertEqual(calls, "")

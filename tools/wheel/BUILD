@@ -114,17 +114,14 @@ py_library(
     ],
 )
 
-[py_binary(
-    name = name,
-    srcs = [name + ".py"],
+py_binary(
+    name = "current_torch",
+    srcs = ["current_torch.py"],
     data = WHOLE_WHEEL,
     legacy_create_init = False,
     tags = ["torch"],
     deps = [":pinned_tests"],
-) for name in [
-    "current_torch",
-    "last_release",
-]]
+)
 
 # For .ci/release.
 py_library(

@@ -67,12 +67,3 @@ starling_library(
         "//third_party/gtest",
     ],
 )
-
-# Former labels of renamed libraries.
-[alias(
-    name = old,
-    actual = new,
-) for old, new in {
-    "courier": ":delivery_queue",
-    "life": ":process_liveness",
-}.items()]

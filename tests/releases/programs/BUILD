@@ -2,7 +2,6 @@ load("//core:library.bzl", "starling_library")
 load("//python:testing.bzl", "package_test")
 load("//tests:driver.bzl", "TEST_PLUGINS", "driver_test")
 load("//third_party/unity:link.bzl", "from_batches")
-load("//tools/packages:needs.bzl", "python_test")
 
 starling_library(
     name = "config_names",
@@ -13,6 +12,7 @@ starling_library(
         "//cluster:cluster_cc_proto",
         "//comm/backends/nccl:nccl_cc_proto",
         "//core:plugin_table",
+        "//core/config:fields",
         "//core/config:plugin_ref_cc_proto",
         "//experiments/plan:experiment_cc_proto",
         "//experiments/sweep:sweep_cc_proto",
@@ -39,29 +39,6 @@ driver_test(
 
 package_test(
     name = "python_interface_test",
-    data = glob(["*/python.txt"]) + ["//python:adapters"],
+    data = ["python.txt", "//python:adapters"],
     program = False,
-)
-
-py_library(
-    name = "use_exports",
-    srcs = ["use_exports.py"],
-    data = glob(["**/*.txt"]),
-)
-
-py_library(
-    name = "declarations",
-    srcs = ["declarations.py"],
-    deps = [":use_exports"],
-)
-
-python_test(
-    name = "declarations_test",
-    size = "small",
-    srcs = ["declarations_test.py"],
-    needs = ["python3-clang-14"],
-    deps = [
-        ":declarations",
-        ":use_exports",
-    ],
 )

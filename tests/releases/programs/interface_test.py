@@ -1,8 +1,8 @@
 """Holds the program to interface.txt, the names and exit codes that users' scripts rely on.
 
-Nothing on the list may vanish. To add what is new:
+Nothing on the list may vanish. To write it anew:
 
-    ./bazelw run //tests/releases/programs:interface_test -- --extend
+    ./bazelw run //tests/releases/programs:interface_test -- --write
 """
 
 import os
@@ -16,7 +16,7 @@ import unittest
 
 from tests import starling
 
-# Resolved, so that --extend writes to the source tree.
+# Resolved, so that --write writes to the source tree.
 LIST = pathlib.Path(__file__).resolve().with_name("interface.txt")
 PRINT_CONFIG_NAMES = sys.argv.pop(1)
 
@@ -174,8 +174,8 @@ class InterfaceTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    if sys.argv[1:] == ["--extend"]:
-        lines = listed().union(*(find() for find in FINDERS.values()))
+    if sys.argv[1:] == ["--write"]:
+        lines = set().union(*(find() for find in FINDERS.values()))
         LIST.write_text("".join(f"{line}\n" for line in sorted(lines)), encoding="utf-8")
     else:
         unittest.main()

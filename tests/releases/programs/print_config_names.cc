@@ -1,4 +1,4 @@
-// Prints every name that a config may use, one per line: plug-ins and their aliases, and the path
+// Prints every documented name of a config, one per line: plug-ins and their aliases, and the path
 // of each field and enum value. `starling describe` leaves out nested messages.
 #include <iostream>
 #include <set>
@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "cluster/cluster.pb.h"
 #include "comm/backends/nccl/nccl.pb.h"
+#include "core/config/fields.h"
 #include "core/config/plugin_ref.pb.h"
 #include "core/plugin_table.h"
 #include "experiments/plan/experiment.pb.h"
@@ -25,6 +26,7 @@ void PrintFields(const std::string& prefix, const Descriptor* message,
   closed.insert(message);
   for (int i = 0; i < message->field_count(); ++i) {
     const auto* field = message->field(i);
+    if (RulesOf(*field).hidden()) continue;
     const std::string path = absl::StrCat(prefix, field->name());
     std::cout << "field " << path << "\n";
     if (const auto* values = field->enum_type()) {

@@ -1,17 +1,19 @@
-"""Holds the Python package to each release's python.txt.
+"""Holds the Python package to python.txt, which has the names of docs/python_reference.md.
 
     starling.Run.summary                  a module, class or attribute
     starling.RunError is RuntimeError     a base class
     starling.check(part, *, quiet=...)    every call that fitted this signature still does
 
-With --print it writes such lines for the package on the path, as make_probe.py needs them.
+To write the list anew:
+
+    ./bazelw run //tests/releases/programs:python_interface_test -- --write
 """
 
-import ast
 import dis
 import inspect
 import pathlib
 import pkgutil
+import re
 import sys
 import types
 import unittest
@@ -20,9 +22,10 @@ from unittest import mock
 
 import starling
 
-LISTS = sorted(pathlib.Path(__file__).parent.glob("*/python.txt"))
-# Python or a notebook calls these for the user.
-SPECIAL = "__init__ __call__ __getitem__ __iter__ __len__ _repr_html_ _repr_svg_".split()
+# Resolved, so that --write works in the source tree.
+LIST = pathlib.Path(__file__).resolve().with_name("python.txt")
+# The reference shows these by their use.
+OPERATORS = {"__call__", "__getitem__", "__iter__", "__len__"}
 POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 
@@ -50,7 +53,7 @@ def members(kind):
         names.update(vars(base), vars(base).get("__annotations__", ()))
         if inspect.isfunction(init := vars(base).get("__init__")):
             names.update(i.argval for i in dis.get_instructions(init) if i.opname == "STORE_ATTR")
-    return {name for name in names if not name.startswith("_") or name in SPECIAL}
+    return names
 
 
 def bases(kind):
@@ -65,45 +68,32 @@ def signature_text(function):
     return str(inspect.Signature(bare)).replace("Ellipsis", "...")
 
 
-def describe(path, thing):
+def line_of(path, thing):
     has_signature = inspect.isfunction(thing) or inspect.ismethod(thing)
-    yield path + (signature_text(thing) if has_signature else "")
-    if inspect.isclass(thing) and is_ours(thing):
-        for base in thing.__bases__:
-            if is_ours(base) and base.__name__ not in starling.__all__:
-                continue
-            if base is not object:
-                yield f"{path} is {base.__name__}"
-        for name in members(thing):
-            yield from describe(f"{path}.{name}", getattr(thing, name, None))
+    return path + (signature_text(thing) if has_signature else "")
 
 
-def own_names(module):
-    """Yields what a module defines, or imports as its own with `import NAME as NAME`."""
-    for node in ast.parse(inspect.getsource(module)).body:
-        if isinstance(node, ast.ClassDef | ast.FunctionDef):
-            yield node.name
-        elif isinstance(node, ast.ImportFrom):
-            yield from (alias.name for alias in node.names if alias.asname == alias.name)
-        elif isinstance(node, ast.Assign | ast.AnnAssign):
-            targets = node.targets if isinstance(node, ast.Assign) else [node.target]
-            yield from (target.id for target in targets if isinstance(target, ast.Name))
+def documented_members(path, section):
+    """Returns the methods and attributes that a class has in its section of the reference."""
+    names = set(re.findall(r"^### \w+\.(\w+)", section, re.MULTILINE))
+    for table in re.findall(r"^\| attribute \|.*\n((?:\|.*\n)+)", section, re.MULTILINE):
+        names.update(re.findall(r"^\| `(\w+)", table, re.MULTILINE))
+    return names | ({"__init__"} if f"\n{path}(" in section else set())
 
 
 def todays_lines():
-    exported = [getattr(starling, name) for name in starling.__all__]
-    for name, thing in zip(starling.__all__, exported, strict=True):
-        yield from describe(f"starling.{name}", thing)
-    for found in pkgutil.iter_modules(starling.__path__, "starling."):
-        if "._" in found.name:
+    reference = (LIST.parents[3] / "docs/python_reference.md").read_text(encoding="utf-8")
+    for section in reference.split("\n## ")[1:]:
+        path = section.partition("\n")[0]
+        thing = pkgutil.resolve_name(path)
+        yield line_of(path, thing)
+        if not inspect.isclass(thing):
             continue
-        yield found.name
-        module = pkgutil.resolve_name(found.name)
-        for name in own_names(module):
-            if name.startswith("_"):
-                continue
-            path, thing = f"{found.name}.{name}", getattr(module, name)
-            yield from [path] if thing in exported else describe(path, thing)
+        for base in thing.__bases__:
+            if base is not object and (not is_ours(base) or base.__name__ in starling.__all__):
+                yield f"{path} is {base.__name__}"
+        for name in (documented_members(path, section) | OPERATORS) & members(thing):
+            yield line_of(f"{path}.{name}", getattr(thing, name, None))
 
 
 def takes_the_calls_of(released, today):
@@ -145,7 +135,7 @@ def holds(line):
 
 
 def promised():
-    return [line for file in LISTS for line in file.read_text(encoding="utf-8").splitlines()]
+    return LIST.read_text(encoding="utf-8").splitlines()
 
 
 def broken():
@@ -199,8 +189,8 @@ class PythonInterfaceTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    if sys.argv[1:] == ["--print"]:
-        sys.modules["starling._engine"] = mock.MagicMock()  # A release's sources lack it.
-        print(*sorted(set(todays_lines())), sep="\n")
+    if sys.argv[1:] == ["--write"]:
+        lines = sorted(set(todays_lines()))
+        LIST.write_text("".join(f"{line}\n" for line in lines), encoding="utf-8")
     else:
         unittest.main(verbosity=2)
