@@ -1,7 +1,7 @@
 // Results that an earlier format got wrong. No config brings a wrong result back: a run that has
 // one still reports, exports and resumes, and `replay` names the correction when it differs.
 //
-// To correct a result, raise kFormatVersion and add an entry to corrections.cc and docs/upgrade.md.
+// To correct a result, raise kFormatVersion and add an entry to corrections.cc and CHANGELOG.md.
 #ifndef EXPERIMENTS_PLAN_MIGRATION_CORRECTIONS_H_
 #define EXPERIMENTS_PLAN_MIGRATION_CORRECTIONS_H_
 
