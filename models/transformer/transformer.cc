@@ -133,8 +133,10 @@ torch::Tensor Transformer::Encode(const torch::Tensor& source, const torch::Tens
 TorchOutput Transformer::Losses(const std::vector<torch::Tensor>& fields, uint64_t stream) {
   // The output layer computes only places that have a target. The host must know their number. It
   // asks for it here, early, when a device has little other work to finish before it can answer.
+  // A user's data may pad its targets like its inputs, and kPadding is no token either.
+  static_assert(kNoTarget < kPadding);
   const torch::Tensor places_with_target =
-      fields[kTargetOut].flatten().ne(kNoTarget).nonzero().squeeze(1);
+      fields[kTargetOut].flatten().gt(kPadding).nonzero().squeeze(1);
   const torch::Tensor labels = fields[kTargetOut].flatten().index_select(0, places_with_target);
 
   PassDropout dropout(config_.dropout(), stream, is_training());

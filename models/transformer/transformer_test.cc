@@ -121,6 +121,17 @@ class TransformerTest : public testing::Test {
   const TransformerReference reference_;
 };
 
+TEST_F(TransformerTest, TargetsMayBePaddedWithKPadding) {
+  const Batch batch = BatchOf(Pairs());
+  MetricSums expected, sums;
+  CHECK_OK(model_->Evaluate(batch, &expected));
+  const auto targets = batch.fields[2].buffer().as<int64_t>();
+  std::replace(targets.begin(), targets.end(), kNoTarget, kPadding);
+  CHECK_OK(model_->Evaluate(batch, &sums));
+  EXPECT_EQ(sums.targets, expected.targets);
+  EXPECT_EQ(sums.loss, expected.loss);
+}
+
 TEST_F(TransformerTest, LossesAreThoseOfPlainLoopsWhateverThePadding) {
   double sum = 0, correct = 0;
   int64_t targets = 0;
