@@ -242,11 +242,6 @@ class GlooThreadsTest(unittest.TestCase):
         self.assertEqual(self.new_policies(os.SCHED_OTHER), {os.SCHED_BATCH})
 
     @on(2)
-    def test_a_variable_restores_the_usual_policy(self):
-        with mock.patch.dict(os.environ, STARLING_GLOO_BATCH_POLICY="0"):
-            self.assertEqual(self.new_policies(os.SCHED_OTHER), {os.SCHED_OTHER})
-
-    @on(2)
     def test_a_policy_that_the_user_has_chosen_stays(self):
         self.assertEqual(self.new_policies(os.SCHED_IDLE), {os.SCHED_IDLE})
 

@@ -1,9 +1,6 @@
 """Sites on the referee's GPUs."""
 
-import contextlib
-import copy
 import os
-import threading
 import unittest
 from unittest import mock
 
@@ -18,7 +15,6 @@ import unequal_sites
 import workers
 from fake_times import pretend
 from site_story import Story, check_survivors
-from starling._comm import _store_group, _worker_mesh
 from starling._gpu import _compressors
 from starling._loop.auto._timing import StepTimer
 from torch.distributed.device_mesh import init_device_mesh
@@ -103,84 +99,15 @@ class GpuSitesTest(unittest.TestCase):
             workers.assert_same(weights, workers.mean(weights), 0)
 
 
-def without_interface():
-    return mock.patch.dict(os.environ, GLOO_SOCKET_IFNAME="missing")
-
-
-def without_route():
-    """As in gloo, one end of a connection is refused while the other keeps listening."""
-    plain = dist.ProcessGroupGloo
-
-    def connect(store, rank, size, timeout):
-        if size == 1:
-            return plain(store, rank, size, timeout)
-        if rank == 0:
-            threading.Event().wait()
-        raise RuntimeError("Connection refused")
-
-    return mock.patch.object(dist, "ProcessGroupGloo", connect)
-
-
 class WithoutGlooTest(unittest.TestCase):
-    @staticmethod
-    def started(pair, **options):
-        settings = {"mixing.every_steps": apis.EVERY, "algorithm.config.delay": 1}
-        return apis.started("DataParallel", "sparseloco", group=pair, set=settings, **options)
-
     @workers.on(4)
-    def test_all_workers_send_whole_models_if_one_cannot_connect(self):
+    def test_the_error_names_the_variable_also_where_the_interface_exists(self):
         pair, _ = dist.new_subgroups(2)
-        whole = self.started(pair, lanes="whole")
-        workers.train(*whole[:2], range(4))
-        for fault, ranks in (without_interface, [3]), (without_route, [2, 3]):
-            with fault() if dist.get_rank() in ranks else contextlib.nullcontext():
-                with apis.told("GLOO_SOCKET_IFNAME"):
-                    loop = self.started(pair)
-                    workers.train(*loop[:2], range(4))
-            workers.assert_same(loop.model, whole.model, 0)
-            self.assertEqual(loop.api.bytes_sent, whole.api.bytes_sent)
-
-    @workers.on(4)
-    def test_a_state_with_lanes_in_flight_resumes_exactly(self):
-        pair, _ = dist.new_subgroups(2)
-        loop = self.started(pair)
-        workers.train(*loop[:2], range(3))
-        states = copy.deepcopy([part.state_dict() for part in loop[:2]])
-        workers.train(*loop[:2], range(3, 6))
-        wanted = loop.optimizer.state_dict()["param_groups"][0]["starling"]["shard 0 of 1"]
-        with without_interface(), apis.told("GLOO_SOCKET_IFNAME"):
-            resumed = self.started(pair)
-            for part, state in zip(resumed[:2], states, strict=True):
-                part.load_state_dict(state)
-            workers.train(*resumed[:2], range(3, 6))
-        found = resumed.optimizer.state_dict()["param_groups"][0]["starling"]["shard 0 of 1"]
-        workers.assert_same(resumed.model, loop.model, 0)
-        torch.testing.assert_close(
-            found["shared"]["engine"], wanted["shared"]["engine"], rtol=0, atol=0
-        )
-
-    def test_a_site_starts_and_returns_in_the_lanes_of_sites_that_have_gloo(self):
-        class Run(unequal_sites.Run):
-            def start(self, folder, kind, seed):
-                if seed != 1:  # Site 1 keeps its interface.
-                    without_interface().start()
-                return super().start(folder, kind, seed)
-
-        Run([(2, "DDP"), (2, "DDP")]).check_against_plain_pytorch((3, "DDP"))
-
-    def test_a_wait_in_the_store_ends_when_a_sibling_closes_or_dies(self):
-        def work():
-            mesh = _worker_mesh.WorkerMesh(dist.group.WORLD, workers.device())
-            closing = _store_group.StoreIntraWorkerGroup(mesh, timeout=600)
-            dying = _store_group.StoreIntraWorkerGroup(mesh, timeout=0.1)
-            self.assertEqual(closing.gather(dist.get_rank()), [0, 1])
-            if dist.get_rank() == 1:
-                closing.close(wait=False)
-                os._exit(1)
-            self.assertRaisesRegex(starling.RunError, "has closed", closing.any, False)
-            self.assertRaisesRegex(starling.RunError, "no heartbeat", dying.any, False)
-
-        workers.run(2, work, lost=[1])
+        settings = {"algorithm.config.delay": 1, "mixing.timeout_seconds": 5}
+        interface = "missing" if dist.get_rank() % 2 else "lo"
+        with mock.patch.dict(os.environ, GLOO_SOCKET_IFNAME=interface):
+            with self.assertRaisesRegex(starling.RunError, "GLOO_SOCKET_IFNAME"):
+                apis.started("Optimizer", "sparseloco", group=pair, set=settings)
 
 
 if __name__ == "__main__":

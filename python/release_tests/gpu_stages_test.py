@@ -24,7 +24,7 @@ from staged_jobs import (
     started,
     wide_net,
 )
-from starling._loop.auto import _connections, _stages
+from starling._loop.auto import _stages
 from workers import assert_same, loss, on, train
 
 STEPS = 10
@@ -63,20 +63,14 @@ class AllReduceTest(unittest.TestCase):
         self.assertTrue(all(one.isfinite().all() for one in loop.model.parameters()))
 
     @on(2)
-    def test_unequal_passes_also_where_gloo_cannot_connect_the_hosts(self):
-        def trained():
-            loop = started("DataParallel")
-            for step in range(4):
-                for part in range(1 + (step + dist.get_rank()) % 2):
-                    loss(loop.model, 2 * step + part).backward()
-                loop.optimizer.step()
-                loop.optimizer.zero_grad()
-            self.assertEqual(count_models(loop.model), 1)
-            return loop.model
-
-        expected = trained()
-        with mock.patch.object(_connections, "why_no_gloo", return_value="no interface"):
-            assert_same(trained(), expected, 0)
+    def test_unequal_passes_keep_the_models_equal(self):
+        loop = started("DataParallel")
+        for step in range(4):
+            for part in range(1 + (step + dist.get_rank()) % 2):
+                loss(loop.model, 2 * step + part).backward()
+            loop.optimizer.step()
+            loop.optimizer.zero_grad()
+        self.assertEqual(count_models(loop.model), 1)
 
 
 class ChangeTest(unittest.TestCase):

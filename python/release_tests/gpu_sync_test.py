@@ -4,7 +4,6 @@ import contextlib
 import functools
 import io
 import json
-import os
 import pathlib
 import re
 import sys
@@ -266,23 +265,6 @@ class LoneSaveTest(unittest.TestCase):
             self.assertTrue(workers.flat(model).isfinite().all())
             model.close()
             torch.cuda.empty_cache()
-
-    @workers.on(4)
-    def test_a_variable_leaves_the_reserved_memory_to_the_script(self):
-        group, _ = dist.new_subgroups(2)
-
-        def allocated_bytes(reserve):
-            with mock.patch.dict(os.environ, STARLING_DRAIN_RESERVE=reserve):
-                model = starling.DataParallel(
-                    ragged_net(), method="methods/low_bandwidth", group=group
-                )
-                earlier = torch.cuda.memory_allocated()
-                workers.train(model, apis.adamw(model), range(4))
-                growth = torch.cuda.memory_allocated() - earlier
-            model.close()
-            return growth
-
-        self.assertLess(allocated_bytes("0") + MEGABYTE, allocated_bytes("1"))
 
 
 class DoctorTest(unittest.TestCase):

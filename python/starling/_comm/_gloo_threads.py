@@ -17,8 +17,7 @@ def without_preemption() -> Iterator[None]:
     Otherwise gloo's receiving thread preempts the thread whose lock it needs, and spins for a whole
     time slice. The calling thread gets its policy back, and one that the user has chosen stays.
     """
-    is_turned_off = os.environ.get("STARLING_GLOO_BATCH_POLICY") == "0"
-    if is_turned_off or os.sched_getscheduler(0) != os.SCHED_OTHER:
+    if os.sched_getscheduler(0) != os.SCHED_OTHER:
         yield
         return
     _set_policy(os.SCHED_BATCH)

@@ -6,8 +6,6 @@ import datetime
 import io
 import pickle
 import sys
-import threading
-import time
 from typing import Any, TypeVar
 
 import torch
@@ -24,61 +22,13 @@ _T = TypeVar("_T")
 
 # A site may wait for the others without a limit. gloo counts milliseconds in 32 bits.
 _NO_LIMIT = datetime.timedelta(seconds=2e6)
+_LONGEST_CONNECT = 600  # seconds
 _CLOSE_TIMEOUT = datetime.timedelta(seconds=10)
 _HOST = torch.device("cpu")
-_CONNECT_SECONDS = 30.0  # A firewall may drop packets without an answer.
-_POLL_SECONDS = 0.2
 _SLOT_BYTES = 4096  # A value that fits is gathered in one collective, together with its size.
 _HEADER_BYTES = 8
 # A script may give its counts as NumPy's scalars.
 _PLAIN_GLOBALS = {("builtins", "range"), ("numpy", "dtype"), ("numpy.core.multiarray", "scalar")}
-
-
-def _why_no_interface() -> str:
-    try:
-        dist.ProcessGroupGloo(dist.HashStore(), 0, 1, _NO_LIMIT)
-    except (RuntimeError, AttributeError) as error:  # the second if torch was built without gloo
-        return str(error)
-    return ""
-
-
-def why_no_gloo(mesh: WorkerMesh) -> str:
-    """Returns why gloo cannot connect some worker's processes, or an empty text if it can.
-
-    All processes of the mesh call it, and get the same answer.
-    """
-    if len(mesh.worker_ranks) == 1:
-        return ""
-    # A process without an interface publishes no address, and a wait for that locks the store.
-    failure = max(mesh.gather(_why_no_interface))
-    if failure:
-        return failure
-    store = mesh.new_worker_store().as_torch_store()
-    groups = []  # Keeps the group open until all processes have answered.
-    failures = []
-
-    def connect() -> None:
-        try:
-            group = dist.ProcessGroupGloo(
-                store, mesh.rank_in_worker, len(mesh.worker_ranks), _NO_LIMIT
-            )
-            groups.append(group)
-            IntraWorkerGroup(group).any(False)  # gloo may connect lazily.
-        except RuntimeError as error:
-            failures.append(str(error))
-
-    # Only one end of a connection sees it fail. Nothing interrupts the other, so it is left behind.
-    thread = threading.Thread(target=connect, name="starling-gloo-probe", daemon=True)
-    thread.start()
-    deadline = time.monotonic() + _CONNECT_SECONDS
-    while True:
-        thread.join(_POLL_SECONDS)
-        if thread.is_alive() and time.monotonic() > deadline:
-            failures.append(f"no connection within {_CONNECT_SECONDS:g} s")
-        answers = mesh.gather(lambda: (thread.is_alive(), max(failures, default="")))
-        failure = max(text for _, text in answers)
-        if failure or not any(is_waiting for is_waiting, _ in answers):
-            return failure
 
 
 class _RecordUnpickler(pickle.Unpickler):
@@ -124,15 +74,22 @@ class IntraWorkerGroup:
         return cls(group, device)
 
     @classmethod
-    def on_host(cls, mesh: WorkerMesh) -> "IntraWorkerGroup":
+    def on_host(cls, mesh: WorkerMesh, connect_seconds: float) -> "IntraWorkerGroup":
         """Creates a new gloo group, which any thread may use and which can wait for days."""
         if len(mesh.worker_ranks) == 1:
             return cls(None)
-        store = mesh.new_worker_store().as_torch_store()
-        processes = len(mesh.worker_ranks)
+
+        def connect(timeout: datetime.timedelta) -> dist.ProcessGroupGloo:
+            store = mesh.new_worker_store().as_torch_store()
+            return dist.ProcessGroupGloo(
+                store, mesh.rank_in_worker, len(mesh.worker_ranks), timeout
+            )
+
         try:
             with _gloo_threads.without_preemption():
-                return cls(dist.ProcessGroupGloo(store, mesh.rank_in_worker, processes, _NO_LIMIT))
+                # A group has one time limit, and only one end of a connection sees it fail.
+                _trial = connect(datetime.timedelta(seconds=min(connect_seconds, _LONGEST_CONNECT)))
+                return cls(connect(_NO_LIMIT))
         except RuntimeError as error:
             raise RunError(
                 "the processes of this worker could not connect over gloo; name their network "

@@ -147,7 +147,10 @@ class ProcessGroupCommunicator(Communicator):
                         self._groups[members] = group
             self._main = self._groups[everyone]
         except RuntimeError as error:
-            raise RunError(f"the workers could not connect: {error}") from error
+            variable = "GLOO_SOCKET_IFNAME" if self._is_gloo else "NCCL_SOCKET_IFNAME"
+            raise RunError(
+                f"the workers could not connect; name their interface in {variable}: {error}"
+            ) from error
         if self._timeouts:
             for _, group in self._all_groups():
                 self._timeouts.add_group(group)

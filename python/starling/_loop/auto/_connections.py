@@ -3,21 +3,12 @@
 from typing import TYPE_CHECKING
 
 import torch
-import torch.distributed as dist
 
 from starling._comm import _node_group
-from starling._comm._intra_worker_group import why_no_gloo
-from starling._comm._worker_mesh import WorkerMesh
 from starling._loop.replicas._group import ReplicaGroup
 
 if TYPE_CHECKING:
     from torch.distributed import ProcessGroup
-
-
-def _has_gloo(device: torch.device) -> bool:
-    if device.type == "cpu" or dist.get_backend() == "gloo":
-        return True
-    return not why_no_gloo(WorkerMesh(dist.group.WORLD, device))
 
 
 class Connections:
@@ -29,11 +20,10 @@ class Connections:
     def __init__(self, device: torch.device, timeout: float) -> None:
         self._device = device
         self._timeout = timeout
-        self._has_gloo = _has_gloo(device)
         layout = _node_group.layout_of_job(device)
         self.is_on_one_machine = layout.machines == 1
         self.node_of_rank = layout.node_of_rank
-        self.job = ReplicaGroup(None, device, timeout, self._has_gloo)
+        self.job = ReplicaGroup(None, device, timeout)
         self._has_replicas = len(layout.parts[0]) > 1
         self._node: ReplicaGroup | None = None
 
@@ -43,7 +33,7 @@ class Connections:
     def node(self) -> ReplicaGroup | None:
         """Returns None if each node has one process."""
         if self._node is None and (group := self.process_group_of_node()) is not None:
-            self._node = ReplicaGroup(group, self._device, self._timeout, self._has_gloo)
+            self._node = ReplicaGroup(group, self._device, self._timeout)
         return self._node
 
     def _groups(self) -> list[ReplicaGroup]:

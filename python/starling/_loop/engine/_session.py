@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 import torch
 
-from starling import _engine, _torch_internals, _warnings
-from starling._comm._intra_worker_group import IntraWorkerGroup, why_no_gloo
+from starling import _engine, _torch_internals
+from starling._comm._intra_worker_group import IntraWorkerGroup
 from starling._comm._terms import Agreement
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import RunError
@@ -80,7 +80,6 @@ class Session:
         self._hooks: list[RemovableHandle] = []
         self._lanes: Lanes | None = None
         self._drain_reserve: DrainReserve | None = None
-        self._gloo_failure: str | None = None  # None until gloo is probed
 
         def plan() -> Agreement:
             self.model, self.optimizer = prepare()
@@ -126,7 +125,7 @@ class Session:
         if self.facts.is_elastic or self.mesh.workers == 1:  # Sites compare when they join.
             return ModelSync(None, None)
         group = self.exchange_layout.shard_layout.replicas
-        if not divides or group is None or self.options.legacy or self.options.lanes == "whole":
+        if not divides or group is None or self.options.lanes == "whole":
             return ModelSync(self.comm, None)
         replicas = IntraWorkerGroup.from_script_group(group, self.parameters.device)
         return ModelSync(self.comm, replicas)
@@ -150,10 +149,6 @@ class Session:
         if self.plan.inner is None:
             for group, lr in zip(self.groups(), self.facts.lrs, strict=True):
                 group.setdefault("lr", lr)
-        # Sites must keep the lanes of their run, which other sites may have chosen.
-        if self.exchange_layout.lanes and not self.facts.is_elastic and self.options.lanes is None:
-            if not self._has_gloo():
-                self._use_plan(self.plan, WHOLE)
         self._open()
         with self.abort_on_error():
             self.plan.allocate()
@@ -163,28 +158,10 @@ class Session:
             self.buffers.backup.renew()
         self._hooks = register_hooks()
 
-    def _has_gloo(self) -> bool:
-        """Whether gloo connects the processes of each worker. The first call is collective."""
-        if self._gloo_failure is None:
-            self._gloo_failure = self._probe_gloo()
-        return not self._gloo_failure
-
-    def _probe_gloo(self) -> str:
-        with self.abort_on_error():
-            failure = why_no_gloo(self.mesh)
-        if failure and self.mesh.is_first:
-            _warnings.warn(
-                "gloo cannot connect the processes of a worker, so outer steps are slower: each "
-                'process sends the whole model, as with lanes="whole", or where the lanes are '
-                "fixed, as at a site, the processes coordinate through torch.distributed's store. "
-                f"Name their network interface in GLOO_SOCKET_IFNAME. The cause: {failure}"
-            )
-        return failure
-
     def _open(self) -> None:
         with self.abort_on_error():
             if self.exchange_layout.lanes:
-                self._lanes = Lanes(self.mesh, self.plan, self.exchange_layout, self._has_gloo())
+                self._lanes = Lanes(self.mesh, self.plan, self.exchange_layout)
                 self._prepare_drains(self._lanes)
             self.membership.open(self.exchange_layout, self._lanes)
 
@@ -226,8 +203,7 @@ class Session:
         self._row_squares = None
         if self.optimizer is not None:
             self._row_squares = _row_squares.RowSquares(self.optimizer, self.parameters)
-        stay_local = self.options.legacy or not self.options.broadcast_buffers
-        self._buffer_weights = [] if stay_local else engine.buffer_weights()
+        self._buffer_weights = engine.buffer_weights() if self.options.broadcast_buffers else []
 
     def restart_in(self, lanes: int) -> None:
         """As `restart`, with another number of lanes. All processes call it."""

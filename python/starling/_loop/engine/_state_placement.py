@@ -4,7 +4,6 @@ Each process decides alone, because the host and the GPU compute the same bits.
 """
 
 import functools
-import os
 import sys
 import weakref
 from typing import NamedTuple, Protocol
@@ -102,7 +101,7 @@ class DrainReserve:
     def is_due(self, state: MovableState) -> bool:
         """Counts a step. The job's own peak is known before the reserve could displace it."""
         self._steps += 1
-        if self._steps != _STEPS_UNTIL_PEAK or os.environ.get("STARLING_DRAIN_RESERVE") == "0":
+        if self._steps != _STEPS_UNTIL_PEAK:
             return False
         return _has_room_for(state.outer_state_size().workspace_bytes(), self._device)
 

@@ -15,7 +15,6 @@ import torch
 from starling import _engine
 from starling._comm._intra_worker_group import IntraWorkerGroup
 from starling._comm._node_memory import NodeMemory
-from starling._comm._store_group import StoreIntraWorkerGroup
 from starling._comm._worker_mesh import WorkerMesh
 from starling._engine_callbacks import Transport
 from starling._gpu import _batches, _device
@@ -167,13 +166,9 @@ class Lanes:
     All calls are collective within the worker, except `start`, `drain`, and `push_state` under DDP.
     """
 
-    def __init__(
-        self, mesh: WorkerMesh, plan: Plan, exchange_layout: ExchangeLayout, has_gloo: bool
-    ) -> None:
+    def __init__(self, mesh: WorkerMesh, plan: Plan, exchange_layout: ExchangeLayout) -> None:
         def new_host_group() -> IntraWorkerGroup:
-            if has_gloo:
-                return IntraWorkerGroup.on_host(mesh)
-            return StoreIntraWorkerGroup(mesh, plan.facts.timeout)
+            return IntraWorkerGroup.on_host(mesh, plan.facts.timeout)
 
         self._parameters = plan.parameters
         self._shard_layout = exchange_layout.shard_layout

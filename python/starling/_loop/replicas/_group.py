@@ -20,18 +20,16 @@ _PLACES = {StepPhase.AT_UPDATE: "step()", StepPhase.BETWEEN_STEPS: "a call betwe
 class ReplicaGroup:
     """The processes of `among`, or all. They construct it together.
 
-    With `has_gloo` their statuses travel between the hosts, so that no host waits for its GPU.
+    Their statuses travel between the hosts, so that no host waits for its GPU.
     """
 
-    def __init__(
-        self, among: "ProcessGroup | None", device: torch.device, timeout: float, has_gloo: bool
-    ) -> None:
+    def __init__(self, among: "ProcessGroup | None", device: torch.device, timeout: float) -> None:
         def connect(sends_from: torch.device) -> ProcessGroupCommunicator:
             mesh = WorkerMesh(None, device, among)
             return ProcessGroupCommunicator(mesh, (), sends_from, timeout, False, in_pieces=False)
 
         self.comm = connect(device)
-        self._status_comm = connect(torch.device("cpu") if has_gloo else device)
+        self._status_comm = connect(torch.device("cpu"))
         self.status = StatusExchange(self._status_comm)
         self._mesh = self.comm.progress.mesh
         self.size = self._mesh.workers
