@@ -177,7 +177,8 @@ class SchedulersTest(unittest.TestCase):
             lambda step: own.skip_step() if step in without_update else own.step(),
         )
         own.close()
-        self.assertEqual(list(found), [0, 5, 6, 11, 12, 17, 18, 21])
+        self.assertLessEqual({0, 5, 6, 11, 12, 17, 18, 21}, found.keys())
+        self.assertTrue(found.keys().isdisjoint([8, 9, 10, 14, 15, 16, 20]))
         return [step for step, rate in found.items() if rate != wanted[step]]
 
     @on(1)
@@ -200,15 +201,25 @@ class SchedulersTest(unittest.TestCase):
         self.assertEqual(self.wrong_steps({exponential: lambda _: 2}), [])
 
     @on(1)
-    def test_a_misleading_first_iteration_is_corrected_with_a_warning(self):
+    def test_a_first_iteration_does_not_mislead(self):
         for make in SCHEDULERS:
-            with apis.told("was ahead"):
-                self.assertEqual(self.wrong_steps({make: epoch_start}), [5])
+            self.assertEqual(self.wrong_steps({make: epoch_start}), [])
         both = {lr_scheduler.LinearLR: each_step, exponential: epoch_start}
-        with apis.told("was ahead"):
-            self.assertEqual(self.wrong_steps(both, is_named=True), [5])
-        with apis.told("was behind"):
-            self.assertEqual(self.wrong_steps({exponential: lambda step: step > 0}), [5, 6])
+        self.assertEqual(self.wrong_steps(both, is_named=True), [])
+        self.assertEqual(self.wrong_steps({exponential: lambda step: step > 0}), [])
+
+    @on(1)
+    def test_one_that_begins_among_the_skipped_steps_is_refused(self):
+        self.assertEqual(self.wrong_steps({exponential: lambda step: step >= 6}), [])
+        with self.assertRaisesRegex(starling.RunError, "begun or ceased to step its Exponential"):
+            self.wrong_steps({exponential: lambda step: step >= 9})
+
+    @on(1)
+    def test_several_of_one_class_must_be_named(self):
+        twins = {exponential: each_step, lambda optimizer: exponential(optimizer): epoch_end}
+        self.assertEqual(self.wrong_steps(twins, is_named=True), [])
+        with self.assertRaisesRegex(starling.ConfigError, r"share=\[first, second\]"):
+            self.wrong_steps(twins)
 
     @on(1)
     def test_a_schedule_of_few_epochs_is_not_run_past_its_end(self):

@@ -138,6 +138,11 @@ class Job(NamedTuple):
         largest = max(speedups, key=lambda cost: speedups[cost])
         return largest if speedups[largest] > _NOTABLE_GAIN * self.choose().speedup else None
 
+    def better_with_idling(self, may_idle: list[bool]) -> _engine.IntervalChoice | None:
+        """Returns the choice if these workers could idle, unless that gains little."""
+        better = self.with_times(may_idle=may_idle).choose()
+        return better if better.speedup > _NOTABLE_GAIN * self.choose().speedup else None
+
     def does_further_worker_pay(self) -> bool:
         """Asks that of one like the fastest. Each worker then sends one message more."""
         times = self.times

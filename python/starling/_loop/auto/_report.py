@@ -58,6 +58,25 @@ def describe_speedup(
     return sentences
 
 
+def _describe_gain_of_idling(job: Job, members: list[int], session: Session) -> list[str]:
+    """Returns a sentence on the slow sites whose scripts have not allowed idle steps, if any."""
+    agent = session.membership.agent
+    refusing = agent.sites_that_never_idle() if agent else []
+    pairs = zip(members, job.times.may_idle, strict=True)
+    better = job.better_with_idling([may or member in refusing for member, may in pairs])
+    if better is None:
+        return []
+    slow = [
+        str(member)
+        for member, count in zip(members, better.trained_steps, strict=True)
+        if member in refusing and count < _engine.IDLE_PERIOD
+    ]
+    return [
+        f"With idle_steps=True at site {' and '.join(slow)}, the speed-up would be "
+        f"{better.speedup:.2f}. Such a site leaves out iterations, so its data gets less weight."
+    ]
+
+
 def describe(
     job: Job, choice: _engine.IntervalChoice, members: list[int], session: Session
 ) -> list[str]:
@@ -77,10 +96,11 @@ def describe(
         if count < _engine.IDLE_PERIOD:
             sentences.append(
                 f"Site {member} is slower, so under auto it trains in {count} of every "
-                f"{_engine.IDLE_PERIOD} steps; idle_steps=False turns that off."
+                f"{_engine.IDLE_PERIOD} steps."
             )
     has_left_all_reduce = session.options.is_node_stage
     sentences += describe_speedup(job, not has_left_all_reduce, choice)
+    sentences += _describe_gain_of_idling(job, members, session)
     if has_left_all_reduce:
         sentences.append('Each node is a worker, as with group="node".')
     if job.limit() == COMPRESSION and plan.on_gpu and not session.is_state_on_gpu():

@@ -59,7 +59,7 @@ class Timetable:
 
     def enter_loop(self, total: float, may_idle: bool) -> None:
         self.total = total
-        self.set_allows_idling(may_idle)
+        self.set_allows_idling(may_idle or self.is_replay)  # The history says who has idled.
 
     def set_allows_idling(self, allows_idling: bool) -> None:
         self.allows_idling = allows_idling

@@ -1,6 +1,5 @@
 """Finds an optimizer's schedulers, to which torch keeps no reference."""
 
-import contextlib
 import gc
 from collections.abc import Iterable
 
@@ -40,17 +39,19 @@ def _outermost(groups: Groups) -> list[object]:
 
 
 def _find(session: Session, groups: Groups) -> list[object]:
-    """Returns the groups' schedulers, or none if sites could not match or send their states."""
+    """Returns the groups' schedulers, in an order that all sites share."""
     found = _outermost(groups)
     if len(found) > 1:
         found.clear()
         gc.collect()  # Sites would differ in their garbage.
         found = _outermost(groups)
     named = {type(scheduler).__name__: scheduler for scheduler in found}
-    if len(named) == len(found):
-        with contextlib.suppress(ConfigError):
-            return check_share(map(named.get, sorted(named)), session.facts.is_elastic)
-    return []
+    if len(named) < len(found):
+        raise ConfigError(
+            "the optimizer has several schedulers of one class, which workers cannot match; name "
+            "those that it uses: steps(total, share=[first, second])"
+        )
+    return check_share(map(named.get, sorted(named)), session.facts.is_elastic)
 
 
 def _is_scheduler_of(groups: Groups, candidate: object) -> bool:

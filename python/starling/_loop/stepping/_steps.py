@@ -1,12 +1,10 @@
 """steps(): counts a run's steps, and lets its members change between them."""
 
-import functools
 from collections.abc import Generator, Iterable, Iterator
 from typing import NamedTuple
 
 import torch
 
-from starling import _engine, _warnings
 from starling._comm._terms import Property
 from starling._errors import Error, RunError
 from starling._loop.checkpoints._state_transfer import StateTransfer, check_share
@@ -28,14 +26,6 @@ class Idling(NamedTuple):
 
     is_allowed: bool
     is_yielded: bool  # The caller then leaves out their forward and backward passes.
-
-
-def _warn_of_idle_iterations() -> None:
-    _warnings.warn(
-        "this site is slower than the others, so steps() leaves out some of its iterations. It "
-        f"keeps those in which step or step + 1 is a multiple of {_engine.IDLE_PERIOD}, so save "
-        "and evaluate there, or pass idle_steps=False"
-    )
 
 
 def _describe_site(stepper: Stepper, share: list[object]) -> list[Property]:
@@ -103,12 +93,13 @@ def steps(
     if timetable is not None:
         timetable.enter_loop(total, idling.is_allowed)
     skips_iterations = timetable is not None and session.facts.is_elastic and not idling.is_yielded
-    scheduler_skips = SchedulerSkips(objects) if skips_iterations else None
-    warn_once = functools.cache(_warn_of_idle_iterations)
+    may_skip = skips_iterations and timetable is not None and timetable.allows_idling
+    scheduler_skips = SchedulerSkips(objects) if may_skip else None
 
     def plan(step: int) -> Iteration:
         idle_members = timetable.idle_members(step) if timetable else []
         may_idle = timetable is not None and timetable.allows_idling
+        may_idle &= scheduler_skips is None or scheduler_skips.allow_skip
         return Iteration(
             step=step,
             is_common=interval.before(step),
@@ -121,13 +112,12 @@ def steps(
     def iteration(step: int) -> Generator[int, None, bool]:
         """Returns whether the script has seen it."""
         dropped = mode.dropped_gradients
+        if scheduler_skips:
+            scheduler_skips.before(step)
         planned = plan(step)
         is_skipped = planned.is_idle and skips_iterations
-        if scheduler_skips:
-            scheduler_skips.before()
         with stepper.iteration(planned):
             if is_skipped:
-                warn_once()
                 mode.skip()
             else:
                 yield step
@@ -136,8 +126,10 @@ def steps(
             if session.local_engine.steps() == step:
                 mode.after_iteration_without_step(step)
             interval.after(step, has_updated)
-            if scheduler_skips:
-                scheduler_skips.after(step, has_updated, skipped=int(is_skipped))
+            if scheduler_skips and is_skipped:
+                scheduler_skips.skip(1)
+            elif scheduler_skips:
+                scheduler_skips.observe(has_updated)
         return not is_skipped
 
     def fixed_steps() -> Iterator[int]:

@@ -48,7 +48,7 @@ class TimedInterval:
         """Returns whether all workers make this step."""
         if self._seconds is None:
             return True
-        self._skips.before()
+        self._skips.before(step)
         if step % self._every_steps == 0 or self._steps_made == 0:
             self._start_time = time.monotonic()
             self._steps_made = 0
@@ -60,9 +60,10 @@ class TimedInterval:
             return
         self._steps_made += 1
         count = self._last_of_interval(step) - step - 1
-        skipped = count if count > 0 and self._is_time_up(self._seconds) else 0
-        self._stepper.skip_ahead(skipped)
-        self._skips.after(step, has_updated, skipped)
+        self._skips.observe(has_updated)
+        if count > 0 and self._skips.allow_skip and self._is_time_up(self._seconds):
+            self._stepper.skip_ahead(count)
+            self._skips.skip(count)
 
     def _is_time_up(self, seconds: float) -> bool:
         device = self._stepper.session.parameters.device
