@@ -1,6 +1,8 @@
 """method="auto" across sites that are slow, join, die and resume."""
 
+import contextlib
 import functools
+import io
 import os
 import time
 import unittest
@@ -29,9 +31,9 @@ class Script:
         self.parts = self.model, self.optimizer, self.scheduler
         self.log = {}
 
-    def steps(self, total, **options):
+    def steps(self, total, idle_steps=True):
         batches = iter(starling.Sampler(self.model, range(1000), 1, shuffle=False))
-        for step in self.model.steps(total, **options):
+        for step in self.model.steps(total, idle_steps=idle_steps):
             (example,) = next(batches)
             self.log[step] = example, self.scheduler.get_last_lr()[0]
             loss(self.model, example, self.model.worker).backward()
@@ -102,7 +104,7 @@ class SlowSiteTest(unittest.TestCase):
                 weights, method="auto", site=run.folder(site), set=settings
             )
             optimizer = torch.optim.SGD(model.parameters(), lr=1)
-            for _ in model.steps(100):
+            for _ in model.steps(100, idle_steps=True):
                 model.add_tokens(8)
                 (-model(torch.tensor(site))).backward()
                 optimizer.step()
@@ -116,12 +118,18 @@ class SlowSiteTest(unittest.TestCase):
         assert_same(moved, 25 + 50 * torch.tensor([5 / 7, 2 / 7]), 1e-4)
         self.assertAlmostEqual(shares[1], 2 / 7)
 
-    def test_private_data_keeps_every_step(self):
+    def test_by_default_it_keeps_every_iteration_and_hears_what_idling_would_gain(self):
         def train(site):
-            return list(at_site(run, site).steps(30, idle_steps=False))
+            script = at_site(run, site)
+            seen = []
+            with contextlib.redirect_stderr(io.StringIO()) as printed:
+                workers.train(*script.parts[:2], script.model.steps(120), seen.append)
+            return seen, printed.getvalue()
 
         with site_jobs.sites(2) as run:
-            self.assertEqual(at_two_sites(run, train), [list(range(30))] * 2)
+            for steps, message in at_two_sites(run, train):
+                self.assertEqual(steps, list(range(120)))
+                self.assertRegex(message, r"idle_steps=True at site 1, the speed-up would be 1\.")
 
     def test_an_exact_average_that_it_would_miss_is_refused(self):
         def train(site):

@@ -3,6 +3,7 @@
 import copy
 import functools
 import itertools
+import os
 import tempfile
 import unittest
 from unittest import mock
@@ -12,6 +13,7 @@ import torch
 import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
 from apis import APIS, Centred, Loop, adamw, told, wrap
+from starling._loop.checkpoints._saved_state import without_record
 from starling._loop.model import _parameters
 from torch.distributed.checkpoint.default_planner import create_default_local_load_plan
 from torch.distributed.checkpoint.state_dict import (
@@ -132,6 +134,36 @@ class FilesTest(unittest.TestCase):
         engine = own[f"worker {dist.get_rank()}"]["engine"]
         assert_same(mean(engine["algorithm/tracker"]), mean(engine["algorithm/last_gradient"]))
 
+    @on(4)
+    def test_gossip_resumes_on_nodes_of_another_size(self):
+        own = f"{dist.get_rank()}.pt"
+        for method, words in ("gossip", None), ("choco_sgd", "had 4 workers on a node and has 2"):
+            os.environ["LOCAL_WORLD_SIZE"] = "4"
+            wanted = interrupted("DataParallel", method, 5)
+            os.environ["LOCAL_WORLD_SIZE"] = "2"
+            with told(words):
+                loop = resumed("DataParallel", method, own, own)
+                found = flat(train(*loop[:2], range(5, 11)))
+            self.assertEqual(found.equal(wanted), words is None)
+
+    def test_gossip_resumes_with_fewer_processes_on_its_node(self):
+        def resume():
+            own = f"{folder}/{dist.get_rank()}.pt"
+            with told("the run had 4 workers and has 2"):
+                loop = resumed("DataParallel", "gossip", own, own)
+                self.assertEqual(next(loop.api.steps(11)), 5)
+                train(*loop[:2], range(5, 6))
+            self.assertEqual({int(one["step"]) for one in loop.optimizer.state.values()}, {6})
+
+        def save_in_folder():
+            loop = wrap("DataParallel", model := net(), adamw(model), "gossip")
+            train(*loop[:2], range(5))
+            saved(loop, model, f"{folder}/{dist.get_rank()}.pt")
+
+        with tempfile.TemporaryDirectory() as folder:
+            run(4, save_in_folder)
+            run(2, resume)
+
     @on(2)
     def test_other_weights_become_the_anchor(self):
         for api in APIS:
@@ -206,6 +238,33 @@ class OwnLoadPlanner(dcp.DefaultLoadPlanner):
 
 
 class DistributedCheckpointTest(unittest.TestCase):
+    @on(2)
+    def test_the_tokens_since_the_last_outer_step_are_kept(self):
+        def train_on_tokens(loop, steps):
+            for step in steps:
+                loop.api.add_tokens(1 + step * dist.get_rank())
+                train(*loop[:2], [step])
+            loop.optimizer.zero_grad()
+            return loop.model
+
+        for api in APIS:
+            first, second = (
+                wrap(api, model, adamw(model), "diloco") for model in (net(), net(seed=5))
+            )
+            train_on_tokens(first, range(5))
+            with told(None):
+                dcp.save(state_of(first), checkpoint_id=api)
+                load(second, api)
+                assert_same(*(train_on_tokens(loop, range(5, 9)) for loop in (first, second)), 0)
+
+    @on(2)
+    def test_flags_that_would_drop_the_state_are_refused(self):
+        loop = wrap("DataParallel", model := net(), adamw(model), "diloco")
+        train(*loop[:2], range(2))
+        for flag in "cpu_offload", "full_state_dict":
+            with self.assertRaisesRegex(starling.ConfigError, "would lose Starling's state"):
+                state_of(loop, flatten_optimizer_state_dict=True, **{flag: True})
+
     @on(4)
     def test_each_workers_moments_are_stored_once(self):
         mesh = init_device_mesh("cpu", (2, 2), mesh_dim_names=("worker", "shard"))["shard"]
@@ -401,28 +460,35 @@ def with_inner(method, seed, **options):
     return Loop(model, inner, wrap("Optimizer", model, inner, method, **options).api)
 
 
+def as_ddp(seed):
+    """Returns a loop whose checkpoints hold nothing of Starling's."""
+    model = net(seed)
+    optimizer = adamw(model)
+    return Loop(wrap("plain", model, optimizer, "allreduce").model, optimizer, optimizer)
+
+
 def assert_same_ends(*loops):
     assert_same(*(train(loop.model, loop.api, range(4, 8)) for loop in loops), 0)
 
 
 class PlainCheckpointTest(unittest.TestCase):
-    """Release 0f58983e, like DDP and `legacy`, left the torch optimizer's state_dict alone."""
+    """Checkpoints whose torch optimizer has no record of Starling's in its groups."""
 
     @on(2)
     def test_allreduce_resumes_exactly_in_every_way(self):
-        for (k, way), legacy in itertools.product(enumerate(WAYS), [True, False]):
-            first = with_inner("allreduce", 0, legacy=legacy)
+        for (k, way), is_ddp in itertools.product(enumerate(WAYS), [True, False]):
+            first = as_ddp(0) if is_ddp else with_inner("allreduce", 0)
             train(first.model, first.api, range(4)).zero_grad()
             with told(None):
-                way(first, functools.partial(dcp.save, checkpoint_id=f"{k}{legacy}"))
+                way(first, functools.partial(dcp.save, checkpoint_id=f"{k}{is_ddp}"))
                 second = with_inner("allreduce", 1)
-                way(second, functools.partial(dcp.load, checkpoint_id=f"{k}{legacy}"))
+                way(second, functools.partial(dcp.load, checkpoint_id=f"{k}{is_ddp}"))
                 assert_same_ends(first, second)
 
     @on(2)
     def test_the_full_state_of_rank_0_resumes_allreduce(self):
         for broadcast in False, True:
-            first, second = with_inner("allreduce", 0, legacy=True), with_inner("allreduce", 1)
+            first, second = as_ddp(0), with_inner("allreduce", 1)
             train(first.model, first.api, range(4)).zero_grad()
             state = copy.deepcopy(state_of(first, full_state_dict=True))
             model, optimizer = ({}, {}) if broadcast and dist.get_rank() else state.values()
@@ -437,7 +503,7 @@ class PlainCheckpointTest(unittest.TestCase):
             models = torch.nn.ModuleList(loop.model for loop in loops)
             return Loop(models, [loop.optimizer for loop in loops], None)
 
-        firsts = [with_inner("allreduce", seed, legacy=True) for seed in (0, 1)]
+        firsts = [as_ddp(seed) for seed in (0, 1)]
         seconds = [with_inner("allreduce", seed) for seed in (2, 3)]
         for loop in firsts:
             train(loop.model, loop.api, range(4)).zero_grad()
@@ -449,7 +515,7 @@ class PlainCheckpointTest(unittest.TestCase):
     @on(2)
     def test_other_methods_load_it_with_a_warning(self):
         for k, way in enumerate(WAYS):
-            first, second = with_inner("diloco", 0, legacy=True), with_inner("diloco", 1)
+            first, second = as_ddp(0), with_inner("diloco", 1)
             train(first.model, first.api, range(3)).zero_grad()
             way(first, functools.partial(dcp.save, checkpoint_id=str(k)))
             with told("holds nothing of Starling's"):
@@ -462,12 +528,13 @@ class PlainCheckpointTest(unittest.TestCase):
     def test_a_record_of_each_process_resumes_exactly(self):
         own = f"rank {dist.get_rank()}"
         for as_object in False, True:
-            first, second = with_inner("diloco", 0, legacy=True), with_inner("diloco", 1)
+            first, second = with_inner("diloco", 0), with_inner("diloco", 1)
             train(first.model, first.api, range(4)).zero_grad()
-            # That release's starling.Optimizer had only the top-level key, with fewer entries.
+            # Release 0f58983e's starling.Optimizer had only the top-level key, with fewer entries.
             record = first.api.state_dict()["starling"]
             del record["loss"], record["sums_before_load"]
-            saved = {own: {**first.optimizer.state_dict(), "starling": record}}
+            plain = without_record(first.optimizer.state_dict())
+            saved = {own: {**plain, "starling": record}}
             dcp.save(saved, checkpoint_id=str(as_object))
             state_of(second)
             with told(None):

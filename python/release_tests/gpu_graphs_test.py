@@ -56,7 +56,8 @@ def started(module, method, **options):
 class CapturedStepTest(unittest.TestCase):
     @on(2)
     def test_it_is_refused_where_the_host_decides_what_a_step_exchanges(self):
-        for method, options in ("methods/diloco", {}), ("auto", {}), ("auto", {"group": "process"}):
+        methods = [("methods/gossip", {}), ("methods/qsgd", {}), ("methods/diloco", {})]
+        for method, options in *methods, ("auto", {}), ("auto", {"group": "process"}):
             model, optimizer = started(net(), method, **options)
             loss(model, 2).backward()
             with capturing(), self.assertRaisesRegex(starling.RunError, "CUDA graph"):
@@ -74,12 +75,6 @@ class CapturedStepTest(unittest.TestCase):
                 (replay if replays else step)()
             models.append(model)
         assert_same(*models, 0)
-
-    @on(2)
-    def test_gossip_is_captured_with_a_warning(self):
-        model, optimizer = started(net(), "methods/gossip")
-        with told("repeat this step's peers"):
-            capture_step(model, optimizer)
 
 
 class GraphedModuleTest(unittest.TestCase):

@@ -63,19 +63,43 @@ class UnsynchronizedTest(unittest.TestCase):
         assert_as_plain(script)
 
     @on(2)
-    def test_parameters_that_are_trained_by_hand_are_named(self):
+    def test_parameters_that_are_trained_by_hand_are_refused(self):
         for api in APIS:
             model = net()
             loop = wrap(api, model, adamw(model[0]), "diloco")
-            with told("each worker trains 3.bias alone"):
+            with self.assertRaisesRegex(starling.RunError, "each worker trains 3.bias alone"):
                 train(*loop[:2], after=lambda _, b=model[3].bias: b.data.sub_(0.01 * b.grad))
 
     @on(2)
-    def test_replicas_that_drift_apart_are_named(self):
+    def test_updates_by_hand_are_those_of_ddp_under_all_reduce(self):
+        def trained(model):
+            for step in range(9):
+                loss(model, step).backward()
+                for parameter in model.parameters():
+                    parameter.data.sub_(0.01 * parameter.grad)
+                model.zero_grad()
+            return model
+
+        wanted = trained(wrap("plain", net(), None, "allreduce").model)
+        for method in "allreduce", "auto":
+            with told(None):
+                assert_same(trained(wrap("DataParallel", net(), None, method).model), wanted)
+
+    @on(2)
+    def test_loading_a_parameter_that_no_optimizer_has_is_no_training(self):
+        model = net()
+        loop = wrap("DataParallel", model, adamw(model[0]), "gossip")
+        train(*loop[:2], range(3))
+        model[3].load_state_dict(net(seed=1)[3].state_dict())
+        train(*loop[:2], range(3, 20))
+        assert_same(model[3], net(seed=1)[3], 0)
+
+    @on(2)
+    def test_replicas_that_drift_apart_are_refused(self):
         for api in APIS:
             model = net()
             loop = wrap(api, model, adamw(model, 0.01 * (1 + dist.get_rank())), "allreduce")
-            with told("although they get the same gradients"):
+            with self.assertRaisesRegex(starling.RunError, "although they get the same gradients"):
                 train(*loop[:2])
 
     @on(4)
@@ -111,17 +135,14 @@ class NewPhaseTest(unittest.TestCase):
             assert_same(model.net[3], net(seed=1)[3], 0)
 
     @on(2)
-    def test_worker_0_may_load_weights_for_all_and_legacy_takes_its_model(self):
+    def test_worker_0_may_load_weights_for_all(self):
         for api in APIS:
             model = net()
             train(*wrap(api, model, adamw(model), "gossip")[:2], range(2))
             if dist.get_rank() == 0:
                 model.load_state_dict(net(seed=4).state_dict())
-            loop = wrap(api, model, adamw(model), "gossip")
+            wrap(api, model, adamw(model), "gossip")
             assert_same(model, net(seed=4), 0)
-        first = mean(flat(train(*loop[:2])), [0])
-        wrap("Optimizer", model, adamw(model), "gossip", legacy=True)
-        assert_same(model, first, 0)
 
     @on(2)
     def test_a_new_torch_optimizer_goes_on_from_the_mean(self):
@@ -292,19 +313,17 @@ class BuffersAndGradientsTest(unittest.TestCase):
         assert_as_plain(script, tolerance=1e-10)
 
     @on(2)
-    def test_legacy_and_compression_update_unused_parameters_unless_told(self):
-        cases = [
-            ("allreduce", {"legacy": True}, None, True),
-            ("qsgd", {}, "find_unused_parameters=True", True),
-            ("qsgd", {"find_unused_parameters": True}, None, False),
-        ]
-        for method, options, words, moves in cases:
-            model = Experts()
-            loop = wrap("Optimizer", model, adamw(model), method, **options)
-            with told(words):
-                train(*loop[:2], range(1))
-            self.assertEqual(not flat(model.experts[0]).equal(flat(net(0))), moves)
-            assert_same(model, mean(flat(model)), 0)
+    def test_compression_needs_to_be_told_of_unused_parameters(self):
+        model = Experts()
+        loop = wrap("Optimizer", model, adamw(model), "qsgd", find_unused_parameters=True)
+        with told(None):
+            train(*loop[:2], range(1))
+        assert_same(model.experts[0], net(0), 0)
+        assert_same(model, mean(flat(model)), 0)
+        loop = wrap("Optimizer", model, adamw(model), "qsgd")
+        loop.api.skip_step()
+        with self.assertRaisesRegex(starling.RunError, "find_unused_parameters=True"):
+            train(*loop[:2], range(1))
 
     @on(2)
     def test_create_graph_keeps_the_graph(self):

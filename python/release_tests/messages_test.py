@@ -66,8 +66,8 @@ class MessagesTest(unittest.TestCase):
     def test_an_optimizer_that_never_steps_does_not_hide_updates_by_hand(self):
         loop = started("DataParallel", "diloco")
         bias = loop.model.module[0].bias
-        with told("each worker trains 0.bias alone"):
-            for step in range(512):
+        with self.assertRaisesRegex(starling.RunError, "each worker trains 0.bias alone"):
+            for step in range(1024):
                 loop.optimizer.zero_grad()
                 loss(loop.model, step).backward()
                 bias.data.sub_(0.01 * bias.grad)
@@ -120,7 +120,7 @@ class MessagesTest(unittest.TestCase):
             groups = [{"params": model[0].parameters(), "lr": 0}, {"params": model[3].parameters()}]
             loop = wrap("DataParallel", model, torch.optim.AdamW(groups), "auto", **options)
             initial = flat(model[0])
-            for step in loop.api.steps(20, idle_steps=False):
+            for step in loop.api.steps(20):
                 loss(loop.model, step, site).backward()
                 loop.optimizer.step()
             assert_same(model[0], initial, 0)

@@ -33,7 +33,7 @@ class Regression:
         self.optimizer = optimizer(self.model.parameters())
 
     def steps(self, scale_at, total=STEPS):
-        for step in self.model.steps(total, idle_steps=False):
+        for step in self.model.steps(total):
             torch.manual_seed(2 * step + self.model.worker)
             inputs = torch.randn(32, 8)
             (self.model(scale_at(step) * inputs) - inputs[:, :1]).square().mean().backward()

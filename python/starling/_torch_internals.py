@@ -93,6 +93,7 @@ _NEEDS = [
     ("torch.nn:Module", "_buffers _non_persistent_buffers_set _forward_pre_hooks", _FAILS),
     ("torch.nn:Module", "_state_dict_pre_hooks _load_state_dict_pre_hooks", _FAILS),
     ("torch.nn:Module", "_register_load_state_dict_pre_hook", _FAILS),
+    ("torch.nn:Module", "_state_dict_hooks _register_state_dict_hook", _FAILS),
     (_DDP, "_active_ddp_module", "DDP around starling.Optimizer's model is not refused"),
     (_DDP, "_inside_ddp_forward", _FAILS),
     (f"{_DDP}.__init__", "bucket_bytes_cap", "a compiled model may fail"),
@@ -226,6 +227,11 @@ def before_save(module: torch.nn.Module, hook: Callable[..., None]) -> Removable
     return _hide_from_copies(
         module._state_dict_pre_hooks, module.register_state_dict_pre_hook(hook)
     )
+
+
+def after_save(module: torch.nn.Module, hook: Callable[..., None]) -> RemovableHandle:
+    """Unlike `before_save`, it also works with torch 1.13."""
+    return _hide_from_copies(module._state_dict_hooks, module._register_state_dict_hook(hook))
 
 
 def before_load(module: torch.nn.Module, hook: Callable[..., None]) -> RemovableHandle:

@@ -122,7 +122,7 @@ class Loopback:
             has_ended = self._partner is not None and self._partner.has_ended
             return has_ended or time.monotonic() > deadline
 
-        steps = training.steps(total, idle_steps=False)  # It starts DataParallel's site.
+        steps = training.steps(total)  # It starts DataParallel's site.
         training.should_stop(is_partner_lost)  # The site asks it while it waits.
         completed = 0
         for step in steps:

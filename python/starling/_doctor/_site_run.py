@@ -119,7 +119,7 @@ def train(
 
 def train_as_partner(setup: RunSettings, site: str, _: Channel) -> SiteResult:
     def steps(model: DataParallel) -> Iterator[int]:
-        return model.steps(STEPS, idle_steps=False)
+        return model.steps(STEPS)
 
     torch.set_num_threads(1)  # More would only spin, on the cores that the other site needs.
     return train(setup, site, torch.device("cpu"), None, steps)

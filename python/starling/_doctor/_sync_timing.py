@@ -69,7 +69,7 @@ def _site_optimizer(
 
 def _train_as_partner(timed: _TimedModel, site: str, channel: Channel) -> None:
     with _site_optimizer(timed, site, torch.device("cpu"), None) as optimizer:
-        for step in optimizer.steps(_STEPS, idle_steps=False):
+        for step in optimizer.steps(_STEPS):
             with channel.turn() if step >= INTERVAL else contextlib.nullcontext():
                 optimizer.step()
 

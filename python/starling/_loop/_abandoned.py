@@ -81,4 +81,4 @@ def close_at_exit(has_crashed: bool) -> None:
     while _end_reports:
         pid, report = _end_reports.pop()
         if pid == os.getpid() and not has_crashed:
-            report.warn_if_unequal()
+            report.warn_of_own_model()

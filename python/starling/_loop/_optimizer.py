@@ -11,7 +11,6 @@ import torch
 from starling import _config, _torch_internals
 from starling._errors import ConfigError
 from starling._gpu import _device
-from starling._loop._legacy import LegacyTraining
 from starling._loop._staged import StagedOptimizerTrainings
 from starling._loop._training import Training
 from starling._loop._training_mixin import TrainingMixin
@@ -54,7 +53,8 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         model: A module or a list of modules, on its final device. 16-bit weights need `inner`.
         method: A recipe's name, a config file, or a dict with `algorithm`, `topology`, `mixing`,
             `seed`, and without `inner` also `optimizer`.
-        inner: The torch optimizer that makes the local updates. Without it the method's does.
+        inner: The torch optimizer that makes the local updates. Without it, `method` or `set` must
+            name one of Starling's, and `set` or `params` its learning rate.
         params: Without `inner`: the parameters to train, or groups with `lr` and `weight_decay`.
         set: Overrides by path, such as `{"mixing.every_steps": 100}`.
         group: The ProcessGroup or DeviceMesh of the processes that form one worker, and run DDP or
@@ -81,7 +81,6 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         find_unused_parameters: Under all-reduce with compression, leaves alone a parameter that no
             worker has a gradient for, at the cost of a small all-reduce in each step. The other
             methods always do.
-        legacy: Trains as release 0f58983e did (see Upgrading).
 
     Raises:
         ConfigError: An argument is wrong or unsupported, or differs between workers.
@@ -114,7 +113,6 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         broadcast_buffers: bool = True,
         average_buffers: bool = False,
         find_unused_parameters: bool = False,
-        legacy: bool = False,
     ) -> None:
         options = Options(
             method,
@@ -129,7 +127,6 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
             broadcast_buffers=broadcast_buffers,
             average_buffers=average_buffers,
             find_unused_parameters=find_unused_parameters,
-            legacy=legacy,
             names_workers=group is not None,
         )
         session = Session(
@@ -144,12 +141,11 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         if session.plan.begins_exact:
             self._training_set = StagedOptimizerTrainings(session, base_state)
         else:
-            training = LegacyTraining(session) if legacy else Training(session)
+            training = Training(session)
             training.sync_initial_model()
             training.run(base_state)
             self._training_set = Trainings(training, session.model)
         self._training = self._training_set.base
-        self._step_proxy = None if legacy else self._proxy
         if "lr" in self.param_groups[0]:
             self.defaults.setdefault("lr", self.param_groups[0]["lr"])  # Some schedulers read it.
 
@@ -198,8 +194,8 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
 
         Afterwards the gradients are undefined, because some methods reuse their memory.
         """
-        if self._step_proxy is not None:
-            return self._step_proxy.step(closure)  # It decides whether the torch optimizer steps.
+        if self._proxy is not None:
+            return self._proxy.step(closure)  # It decides whether the torch optimizer steps.
         return self._training.step(closure, *map(vars(self).get, SCALER_ATTRIBUTES))
 
     def zero_grad(self, *arguments: Any, **options: Any) -> None:

@@ -66,6 +66,10 @@ class _StagedTrainings(Trainings):
         self._start_all()
         self.staged.skip_step(cast(list[StagedTraining], self._running))
 
+    @property
+    def is_in_join(self) -> bool:
+        return self._stages.is_in_join
+
     @contextlib.contextmanager
     def join(self, throws: bool, of_active: bool) -> Iterator[None]:
         self._start_all()
@@ -222,6 +226,10 @@ class StagedModuleTrainings(_StagedTrainings, PerOptimizerTrainings):
             replicas.set_members(others)
         else:
             self._stages.close(self.base.waits_at_close)
+
+    @property
+    def _lets_workers_differ(self) -> bool:
+        return self.has_local_steps
 
     def before_forward(self, syncs: bool) -> None:
         if not self.base.session.has_ended:

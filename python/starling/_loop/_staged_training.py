@@ -173,7 +173,7 @@ class StagedTraining(Training):
         if has_gradient:
             super()._make_step(scale, found_inf)
         else:
-            self.mode.skip()
+            self.skip_step()
 
     def add_tokens(self, tokens: float) -> None:
         if self._stage.method.is_all_reduce or self._loaded is not None:

@@ -110,15 +110,13 @@ class Training:
     All processes construct it together, which connects the workers. `run` then starts the engine.
     """
 
-    _Guards = StepGuards
-    _Reconciler = StateReconciler
-
     def __init__(self, session: Session) -> None:
         self.pid = os.getpid()
         self.is_open = False
         self.is_running = False
         self.waits_at_close = True  # for the other processes; False after a crash
         self.step_source = StepSource.UNKNOWN
+        self.is_in_last_iteration = False  # of steps()
         self._last_record_id = 0
         _saved_state.prepare_distributed_saves()
         self._use_session(session)
@@ -155,9 +153,9 @@ class Training:
         self.stepper = Stepper(session)
         if timetable := self.stepper.timetable:
             timetable.set_tuner(AutoTuner(session, timetable))
-        self._reconciler = self._Reconciler(self.stepper)
+        self._reconciler = StateReconciler(self.stepper)
         mode_class = _overlap.mode_of(session)
-        self.mode = mode_class(self.stepper, self._reconciler, self._Guards(session))
+        self.mode = mode_class(self.stepper, self._reconciler, StepGuards(session))
         self.averager = Averager(self.stepper, self._reconciler)
         self._drift_check: ReplicaDriftCheck | None = None
         self._collective_check: ScriptCollectiveCheck | None = None
@@ -265,10 +263,12 @@ class Training:
         self.mode.start()
         facts = self.session.facts
         if facts.workers > 1 and not facts.workers_are_equal:
-            self._drift_check = ReplicaDriftCheck(self.stepper, synchronized)
+            self._drift_check = ReplicaDriftCheck(self.stepper, self.averager, synchronized)
             self._collective_check = ScriptCollectiveCheck(self.session.mesh, facts.every_steps)
 
     def _stop_checks(self) -> None:
+        if self._drift_check is not None:
+            self._drift_check.close()
         if self._collective_check is not None:
             self._collective_check.close()
 
@@ -285,6 +285,7 @@ class Training:
         record: _saved_state.Record,
         load_torch_state: Callable[[Any], object] | None,
     ) -> None:
+        self.averager.forget_final()
         _resume.load(self.stepper, self._reconciler, torch_state, record, load_torch_state)
         self.step_source = record.get(_saved_state.STEP_SOURCE, StepSource.RECORD)
 
@@ -328,12 +329,12 @@ class Training:
         return loss
 
     def _check_captured_step(self) -> None:
+        """Replays are right only where the host does the same in each step, and counts nothing."""
         facts = self.session.facts
         has_peers = facts.workers > 1 or facts.is_elastic
-        if has_peers and self._steps_differ():
+        is_as_ddp = facts.replicated and self.session.optimizer is not None
+        if not is_as_ddp or (has_peers and self._steps_differ()):
             _cuda_graphs.refuse_captured_step()
-        if not facts.replicated:
-            _cuda_graphs.warn_of_captured_step()
 
     def _steps_differ(self) -> bool:
         """Whether the host is known to decide what a step exchanges."""
@@ -343,18 +344,34 @@ class Training:
     def _make_step(self, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> None:
         _load_planner.forget_filled()
         self.averager.forget_kept()
+        self.averager.keep_final()
         with torch.no_grad():
             self.mode.step(scale, found_inf)
         self._check_unsynced_parameters()
         if self._drift_check and self._collective_check:
             self._drift_check.after_step()
             self._collective_check.after_step(self.stepper.steps)
+        if self.is_in_last_iteration:
+            self.end_with_average()
+
+    def skip_step(self) -> None:
+        self.averager.keep_final()
+        self.mode.skip()
+        if self.is_in_last_iteration:
+            self.end_with_average()
+
+    def end_with_average(self) -> None:
+        with torch.no_grad():
+            self.averager.end_with_average()
+        if self._drift_check and self.averager.has_ended_with_average:
+            self._drift_check.after_average()
 
     def _complete_step(self) -> None:
         """Ends a step in which the script has left out some of several optimizers."""
 
     def _check_unsynced_parameters(self) -> None:
-        if not self.session.options.is_module:  # DataParallel checks in its forward pass.
+        # DataParallel checks in its forward pass.
+        if not self.session.options.is_module and self.session.facts.workers > 1:
             self._unsynced_check.tick()
 
     def steps(self, total: int, share: Iterable[object], idling: _steps.Idling) -> Iterator[int]:
@@ -450,11 +467,12 @@ class Training:
         torch_state = dict(self._torch_state.state_dict())
         if self._drift_check:
             self._drift_check.after_save()
+        final = self.averager.final
         state = _saved_state.state_dict(
             self.stepper,
             self._reconciler,
             torch_state,
-            self.averager.backup,
+            final.own_model if final else self.averager.backup,
             at_top,
             self._record_of_stages(),
         )
@@ -501,7 +519,7 @@ class Training:
             self._remember_trained_parameters()
         report = self._close(wait, is_between_steps, at_exit, is_end)
         if report is not None:
-            report.warn_if_unequal()
+            report.warn_of_own_model()
         if is_end:
             self.stepper.rejections.at_end()
 

@@ -27,12 +27,13 @@ class TrainingMixin:
         start: int | None = None,
         share: Iterable[object] = (),
         find_schedulers: bool = True,
-        idle_steps: bool = True,
+        idle_steps: bool = False,
     ) -> Iterator[int]:
         """Yields the numbers of the steps up to `total`, from that of a loaded state on.
 
-        Each iteration makes one step. With `site`, members change only between iterations, and a
-        site that joins begins at a later step, with a peer's model and learning rates.
+        Each iteration makes one step. The last update ends with the average of the workers' models,
+        so what the script then saves is the run's result. With `site`, members change only between
+        iterations, and a site that joins begins at a later step, with a peer's model and rates.
 
         Args:
             total: The number of steps of the whole run.
@@ -44,13 +45,14 @@ class TrainingMixin:
             find_schedulers: Adds the optimizer's schedulers to a `share` that has none.
             idle_steps: With `method="auto"`, lets this site leave out iterations if it is slower
                 than the others. It keeps the last one, and those in which `step` or `step + 1` is a
-                multiple of 50. Pass False if the site has data that the others lack.
+                multiple of 50. The site's data then gets less weight.
         """
         training = self._trainings.begin_loop(total, start)
         if find_schedulers:
             share = with_schedulers(training.session, share)
         may_idle = idle_steps and self._trainings.may_idle
-        return training.steps(total, share, Idling(is_allowed=may_idle, is_yielded=False))
+        steps = training.steps(total, share, Idling(is_allowed=may_idle, is_yielded=False))
+        return self._trainings.ending_with_average(steps, total)
 
     def skip_step(self) -> None:
         """Takes the place of the optimizers' `step()` where this worker alone leaves it out.

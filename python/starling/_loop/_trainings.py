@@ -3,8 +3,8 @@
 import contextlib
 import os
 import sys
-from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any, NamedTuple
+from collections.abc import Callable, Generator, Iterator
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 import torch
 import torch.distributed as dist
@@ -100,6 +100,34 @@ class Trainings:
         _first_step.settle(self._running, self._all_optimizers(), total, start, self._SAVES_STEP)
         return first
 
+    @property
+    def is_in_join(self) -> bool:
+        return self._join is not None
+
+    def ending_with_average(self, steps: Iterator[int], total: int) -> Iterator[int]:
+        """Makes each optimizer's last update end with the average, which is the run's result.
+
+        Inside join() no worker knows which update is the last of all.
+        """
+        if self.step < total:
+            for training in self._running:
+                training.averager.undo_final()
+        with contextlib.closing(cast(Generator[int, None, None], steps)):
+            try:
+                for step in steps:
+                    self._set_last_iteration(step + 1 >= total and not self.is_in_join)
+                    yield step
+            finally:
+                self._set_last_iteration(False)
+        # An optimizer may have rested in the last iteration, or the checkpoint was of the end.
+        if 0 < self.step == total and not (self.is_in_join or self.facts.is_elastic):
+            for training in self._running:
+                training.end_with_average()
+
+    def _set_last_iteration(self, is_last: bool) -> None:
+        for training in self._running:
+            training.is_in_last_iteration = is_last
+
     def set_framework_report(self, report: FrameworkReport) -> None:
         self.framework_report = report
         for training in self._running:
@@ -120,7 +148,7 @@ class Trainings:
 
     def skip_step(self) -> None:
         for training in self._running:
-            training.mode.skip()
+            training.skip_step()
 
     def should_stop(self, requested: bool | Callable[[], object], all_sites: bool) -> bool:
         self.base.session.check_usable()

@@ -133,7 +133,13 @@ class DataParallelTrainings(Trainings):
         self.base.session.comm.progress.record_thread()
         for training in self._running_in_forward():
             training.mode.on_forward_of_wrapper(syncs, self.model.training)
-        self._unsynced_check.tick(self._optimizers)
+        if self._lets_workers_differ:
+            self._unsynced_check.tick(self._optimizers)
+
+    @property
+    def _lets_workers_differ(self) -> bool:
+        """Under all-reduce every gradient is the mean, so a script may update weights by hand."""
+        return self.facts.workers > 1 and not self.facts.replicated
 
     def _running_in_forward(self) -> list[Training]:
         return self._running

@@ -165,7 +165,7 @@ def _train(arm: str, cell: Cell, step_seconds: float, folders: list[str], node: 
     first = _STEPS_UNTIL_CHOSEN if arm.startswith("auto") else _COMPARED_STEPS
     is_slow = arm in PEERS and cell.steps_to_send > 4
     last = math.inf
-    for step in model.steps(10_000, idle_steps=False) if folders else itertools.count():
+    for step in model.steps(10_000) if folders else itertools.count():
         if step == _COMPARED_STEPS:
             digest = _digest(net)
         if step == first:

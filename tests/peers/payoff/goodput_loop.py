@@ -28,7 +28,8 @@ class Job(SiteJob):
         if case.method:
             model = starling.DataParallel(net, method=case.method, **self.starling_options())
         optimizer = torch.optim.SGD(model.parameters(), lr=1)
-        steps = model.steps(case.total_steps) if case.method else range(case.total_steps)
+        total = case.total_steps
+        steps = model.steps(total, idle_steps=True) if case.method else range(total)
         previous = None
         for step in steps:
             for _ in range(self.args.accumulate):

@@ -320,6 +320,10 @@ class AutoStages:
                 self.finite_check.screen([bucket.values for bucket in self.replicas.reducer.latest])
             yield has_gradient
 
+    @property
+    def is_in_join(self) -> bool:
+        return self._join is not None
+
     def set_join(self, rules: JoinRules | None) -> None:
         self._join = rules
 

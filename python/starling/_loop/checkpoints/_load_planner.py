@@ -32,6 +32,7 @@ PROPERTIES = "properties"  # what a site must still have when it resumes
 EDITS = "edits"  # whether the script was seen to change the weights between steps
 STAMP = "stamp"  # what tells the record's age (_record_age.py)
 STAGES = "stages"  # the SavedStages of method="auto" in one job
+TOKENS = "tokens"  # of one worker since its last outer step, if the script counts them
 OPTIONAL_KEYS = AUTO, EDITS, LANES, ORIGIN, PROPERTIES, STAGES, STAMP
 _Path = tuple[str | int, ...]
 
@@ -151,6 +152,7 @@ class _LoadTarget:
             if f"{_name(path)}.format" in self._stored:
                 for engine_path in self._paths_of_engines(path):
                     self._request_as_stored(engine_path)
+                    self._request_tokens(engine_path[:-1])
 
     def _paths_of_records(self) -> list[_Path]:
         """Leaves one place of a record that a framework has given to each parameter's name."""
@@ -295,6 +297,14 @@ class _LoadTarget:
             key = name.removeprefix(f"{_name(path)}.")
             if not _has_stored_form(entries.get(key), self._stored[name]):
                 entries[key] = self._request(name, (*path, key))
+
+    def _request_tokens(self, part: _Path) -> None:
+        """A job that is about to load does not know yet whether its script counts tokens."""
+        path = (*part, TOKENS)
+        if _name(path) in self._stored:
+            self._value_at(part)[TOKENS] = self._request(_name(path), path)
+        else:
+            self._drop(path)
 
     def _request(self, name: str, path: _Path) -> torch.Tensor | None:
         """Returns the placeholder for a stored entry, which the caller puts at `path`."""

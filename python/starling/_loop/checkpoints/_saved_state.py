@@ -17,11 +17,11 @@ from typing import Any, NamedTuple
 
 import torch
 
-from starling import _nested, _torch_internals, _warnings
+from starling import _nested, _torch_internals
 from starling._errors import ConfigError, RunError
 from starling._gpu._pieces import on_host
 from starling._loop.checkpoints import _load_planner, _record_age, _save_planner
-from starling._loop.engine._averaging import LocalModelBackup
+from starling._loop.engine._final_average import LocalModelBackup
 from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import Phase, Stepper
@@ -145,7 +145,7 @@ def _record(
     }
     # These keys are optional, as torch.distributed.checkpoint refuses a checkpoint that lacks one.
     if stepper.tokens.are_weights:
-        record["tokens"] = stepper.tokens.count
+        record[_load_planner.TOKENS] = stepper.tokens.count
     if origin is not None:
         record[ORIGIN] = origin
         record[PROPERTIES] = session.site_properties.to_text()
@@ -173,11 +173,10 @@ def _is_left_out_when_flattened(session: Session) -> bool:
     if session.facts.replicated:
         return True
     if _torch_internals.copies_state_dict():
-        _warnings.warn(
+        raise ConfigError(
             "flatten_optimizer_state_dict would lose Starling's state together with cpu_offload or "
-            "full_state_dict, so a resume will not be exact; leave one of them off"
+            "full_state_dict; leave one of them off"
         )
-        return True
     return False
 
 
@@ -213,11 +212,6 @@ def state_dict(
     per_worker = {k: v for k, v in record.items() if k not in elsewhere}
     per_worker.update(steps=steps, engine={k: v for k, v in engine.items() if k not in names})
     if _torch_internals.in_distributed_checkpoint():
-        if stepper.tokens.count and not session.facts.is_elastic:
-            _warnings.warn(
-                "torch.distributed.checkpoint will not restore what add_tokens() has counted since "
-                "the last outer step; for an exact resume, save right after one"
-            )
         # That package takes each entry of "state" from any worker, so each also saves its own.
         moments = {} if replicated or is_for_all else {"moments": torch_state["state"]}
         per_worker = _nested.map_leaves(

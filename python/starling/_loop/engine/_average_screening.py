@@ -44,7 +44,7 @@ class AverageScreen:
             or facts.keeps_local_steps
         )
         applies = facts.has_outer_step and is_asked
-        if not applies or session.options.legacy:
+        if not applies:
             return False
         screens_always = facts.keeps_local_steps or facts.algorithm_number("spike_factor")
         if screens_always or not facts.is_elastic:

@@ -11,7 +11,9 @@ from starling import _engine, _warnings
 from starling._errors import RunError
 from starling._gpu._pieces import on_host, pieces
 from starling._loop.engine._average_screening import AverageScreen
+from starling._loop.engine._final_average import FinalAverage, LocalModelBackup
 from starling._loop.engine._kept_average import KeptAverage, checksums_of, restore_buffers
+from starling._loop.engine._session import Session
 from starling._loop.engine._state_reconciler import StateReconciler
 from starling._loop.engine._stepper import AverageFlag, AverageTerms, Phase, Stepper
 from starling._loop.model._constraints import look_constrained
@@ -31,16 +33,6 @@ class AverageRequest(NamedTuple):
     keeps: bool = False  # Later calls after the same step get the result without an exchange.
 
 
-class LocalModelBackup(NamedTuple):
-    """A worker's own weights and buffers, saved while the average takes their place."""
-
-    x: torch.Tensor
-    buffers: dict[str, torch.Tensor]
-    phase: Phase
-    # Whether x borrows the gradient buffer, which is zeroed when averaged() ends.
-    in_gradient_buffer: bool
-
-
 def _absent_members(stepper: Stepper) -> list[int]:
     return stepper.current_iteration.absent_members if stepper.current_iteration else []
 
@@ -49,7 +41,7 @@ def _holds_outer_model(stepper: Stepper, reconciler: StateReconciler) -> bool:
     """Returns whether this process's weights are those that all workers had in an outer step."""
     session = stepper.session
     # Until the next step, workers may have loaded different states.
-    if reconciler.is_first_step or session.options.legacy or session.membership.has_parted:
+    if reconciler.is_first_step or session.membership.has_parted:
         return False
     anchor = stepper.outer_model()
     return anchor is not None and session.parameters.equal(anchor)
@@ -67,7 +59,7 @@ def _may_compress(stepper: Stepper, reconciler: StateReconciler) -> bool:
     session = stepper.session
     if not session.plan.asked.compresses_average or not session.facts.compresses:
         return False
-    if reconciler.is_first_step or session.options.legacy or session.membership.has_parted:
+    if reconciler.is_first_step or session.membership.has_parted:
         return False
     size = sum(parameter.numel() for parameter in session.parameters.of_worker)
     if size < _FEWEST_COMPRESSED or any(reconciler.changed()):
@@ -84,7 +76,7 @@ def _barrier(
         period = _engine.IDLE_PERIOD
         raise RunError(
             f"site {absent[0]} idles in this step, so it cannot take part in an exact average. "
-            f"Average where (step + 1) % {period} == 0, or pass idle_steps=False to steps()"
+            f"Average where (step + 1) % {period} == 0, or leave out idle_steps=True"
         )
     may_be_equal = facts.has_outer_step and not facts.stays_in_flight
     terms = stepper.barrier_for_average(
@@ -129,6 +121,13 @@ def _has_model_of_run(stepper: Stepper) -> bool:
     )
 
 
+def _has_partners(session: Session) -> bool:
+    """Returns whether there are workers with other models, and this one can still reach them."""
+    if session.facts.workers == 1 or session.facts.workers_are_equal or session.has_ended:
+        return False
+    return not session.facts.is_elastic or session.sum_in_worker(session.membership.is_cut_off) == 0
+
+
 def _is_g_free(stepper: Stepper) -> bool:
     """Returns whether the flat gradient buffer is free to hold a backup of the weights."""
     parameters = stepper.session.parameters
@@ -149,6 +148,7 @@ class Averager:
         self._holds_exact_average = False
         self.screen = AverageScreen(stepper)
         self._kept: KeptAverage | None = None
+        self._final: FinalAverage | None = None
         self._evaluated_at = 0
         self._was_stale_at = -1
         self._stale_evaluations = 0
@@ -160,6 +160,48 @@ class Averager:
     def forget_kept(self) -> None:
         self._kept = None
 
+    @property
+    def final(self) -> FinalAverage | None:
+        """The average that has ended steps(), while the model holds it."""
+        is_held = self._final and self._final.is_held_by(self._stepper.session.parameters)
+        return self._final if is_held else None
+
+    @property
+    def has_ended_with_average(self) -> bool:
+        """True also if the script has edited that average since."""
+        return self._final is not None
+
+    def forget_final(self) -> None:
+        self._final = None
+
+    def keep_final(self) -> None:
+        """Lets a step outside steps() go on from the average, at which it has its gradient."""
+        if self._final is not None:
+            self._stepper.edit_watch.excuse()
+        self.forget_final()
+
+    def undo_final(self) -> None:
+        """Gives the worker its own model again, for a run that goes on after all."""
+        if final := self.final:
+            final.restore_own_model()
+        self.forget_final()
+
+    def end_with_average(self) -> None:
+        """Makes the model the run's result. Unlike after `average`, a checkpoint stays exact."""
+        stepper = self._stepper
+        session = stepper.session
+        if stepper.is_average or self._final or not _has_partners(session):
+            return
+        self._reconciler.apply_script_changes()
+        stepper.rejections.before_result()
+        terms = self._agree(AverageRequest(accepts_few_bits=True))
+        if terms.are_equal and session.facts.is_elastic:
+            return  # As under DDP, each site has the result's weights and buffers of its own.
+        final = FinalAverage(session.parameters, terms.may_compress)
+        self._replace_by_average(terms, with_weights=not terms.are_equal)
+        final.seal()
+        self._final = final
+
     def _keep_model(self, source: list[float] | None = None, is_compressed: bool = False) -> None:
         self.forget_kept()  # first, so that its memory is free
         stepper = self._stepper
@@ -167,6 +209,8 @@ class Averager:
 
     def _may_reuse_kept(self, accepts_few_bits: bool) -> bool:
         session = self._stepper.session
+        if self._final is not None:
+            return session.sum_in_worker(self.final is None) == 0
         if self.kept is None:
             return False
         serves = self.kept.serves(session.parameters, accepts_few_bits)
@@ -210,6 +254,8 @@ class Averager:
             average = functools.partial(
                 session.average_differences, len(session.membership.members)
             )
+        if terms.have_kept_average and self._final:
+            return  # The model holds it.
         if terms.have_kept_average and self.kept:
             self.kept.load_weights()
         elif terms.screens:
@@ -240,12 +286,18 @@ class Averager:
         if not has_average:
             self._restore_own_model()
         self._drop_backup()
+        self._undo_compressed_final(accepts_few_bits or has_average)
         self._reconciler.apply_script_changes()
         stepper.rejections.before_result()
         terms = self._agree(AverageRequest(accepts_few_bits=accepts_few_bits and not has_average))
         self._replace_by_average(terms, with_weights=not terms.are_equal)
         stepper.set_average(True)
         self.forget_kept()
+        self.forget_final()
+
+    def _undo_compressed_final(self, accepts_few_bits: bool) -> None:
+        if self._final and self._final.is_compressed and not accepts_few_bits:
+            self.undo_final()
 
     @contextlib.contextmanager
     def averaged(self, request: AverageRequest) -> Iterator[None]:
@@ -256,6 +308,7 @@ class Averager:
             yield
             return
         session.check_usable()
+        self._undo_compressed_final(request.accepts_few_bits or request.accepts_outer_model)
         self._reconciler.apply_script_changes()
         if not request.accepts_outer_model:
             stepper.rejections.before_result()

@@ -249,6 +249,11 @@ class ElasticMembership(Membership, Communicator):
         return self._agent is not None and self._agent.has_parted()
 
     @property
+    def is_cut_off(self) -> bool:
+        has_left = self.preemption.has_left or bool(self.failure)
+        return has_left or self.has_been_dropped or self.has_parted
+
+    @property
     def is_in_loop(self) -> bool:
         return self.preemption.is_in_loop
 

@@ -89,6 +89,11 @@ class Membership(abc.ABC):
         return False
 
     @property
+    def is_cut_off(self) -> bool:
+        """Whether this site is out of its run at present."""
+        return False
+
+    @property
     def is_in_loop(self) -> bool:
         """Whether the script is inside a steps() whose members may change."""
         return False

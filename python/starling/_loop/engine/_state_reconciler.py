@@ -55,9 +55,13 @@ class LoadedWeights:
         is_known = checksums in (self.checksums, self._outer_checksums)
         if is_known or self._checksums_of_workers is None:
             return True
-        for model_checksum, *worker_checksums in zip(
-            checksums, *self._checksums_of_workers(), strict=True
-        ):
+        of_workers = self._checksums_of_workers()
+        # No mean recognizes a compressed average, or one among sites, but the record knows it.
+        has_each_its_own = len({*map(tuple, of_workers)}) == len(of_workers)
+        if has_each_its_own and self._model_checksum is not None:
+            if not self.was_saved_with_other_model(checksums):
+                return True
+        for model_checksum, *worker_checksums in zip(checksums, *of_workers, strict=True):
             candidates = [*worker_checksums, sum(worker_checksums) / len(worker_checksums)]
             if not any(
                 math.isclose(model_checksum, candidate, rel_tol=1e-5, abs_tol=1e-5)

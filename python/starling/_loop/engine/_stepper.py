@@ -324,7 +324,7 @@ class Stepper:
             Call.AVERAGED, is_in_flight, holds_outer_model, may_compress, int(flags)
         )
         # Plain all-reduce keeps workers in step by itself, and inside join() their steps differ.
-        if not (session.options.legacy or session.facts.defers_update):
+        if not session.facts.defers_update:
             self._compare_steps(reports)
         self._complete_exchanges(reports)
         all_flags = [AverageFlag(report.numbers[3]) for report in reports]

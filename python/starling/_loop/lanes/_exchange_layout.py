@@ -75,7 +75,7 @@ class ExchangeLayout:
                 self.count = 1  # The model is too small, or the compressor needs other shapes.
                 self._plan_lanes()
         elif shard_layout.replicas is not None and facts.takes_shards:
-            if not (facts.in_python or facts.stays_in_flight or options.legacy):
+            if not (facts.in_python or facts.stays_in_flight):
                 self.replicas = IntraWorkerGroup.from_script_group(
                     shard_layout.replicas, plan.parameters.device
                 )
@@ -90,7 +90,7 @@ class ExchangeLayout:
             f'algorithm "{facts.algorithm}" as configured': not facts.has_outer_step,
             "a model that is neither whole nor sharded by plain FSDP2": not shard_layout.is_regular,
             "train.grad_clip_norm": facts.clip_norm > 0,
-            "in_backward or legacy": options.in_backward or options.legacy,
+            "in_backward": options.in_backward,
             "a compressor in Python": "compressor" in facts.python_parts,
             "eager updates on shards or without a torch optimizer": transfers_optimizer
             and (self._plan.parameters.sharded or not self._plan.has_inner),

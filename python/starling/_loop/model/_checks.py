@@ -8,6 +8,7 @@ import torch
 
 from starling import _torch_internals, _warnings
 from starling._comm._communicator import Communicator
+from starling._errors import RunError
 from starling._gpu._pieces import pieces
 from starling._loop.model._parameters import Parameters, checksum, is_sharded, local
 from starling._loop.model._wrapper_optimizers import parameters_of
@@ -103,7 +104,7 @@ class WeightEditCheck:
 
 
 class UnsyncedParameterCheck:
-    """Warns of parameters that are trained, and that nothing synchronizes."""
+    """Refuses parameters that are trained, and that nothing synchronizes."""
 
     def __init__(self, model: torch.nn.Module, synchronized: Callable[[], set[int]]) -> None:
         self._model = model
@@ -111,12 +112,13 @@ class UnsyncedParameterCheck:
         # Until a backward pass, FSDP2 may show whole parameters in place of the shards.
         self._is_sharded = any(map(is_sharded, model.parameters()))
         self._count = 0
-        self._checksums: dict[str, float] | None = {}  # None after the warning
+        self._checksums: dict[str, float] = {}
+        self._changed: list[str] = []  # between the last two checks
 
     def tick(self, optimizers: Iterable[torch.optim.Optimizer] = ()) -> None:
         """`optimizers` may have yet to make their first step, which synchronizes their weights."""
         self._count += 1
-        if self._checksums is None or not _is_due(self._count):
+        if not _is_due(self._count):
             return
         known = self._synchronized()
         if self._count <= _MOST_PASSES_OF_A_STEP:  # SAM perturbs weights before that step.
@@ -129,12 +131,15 @@ class UnsyncedParameterCheck:
             if is_sharded(parameter) == self._is_sharded
         }
         changed = [name for name, now in self._checksums.items() if earlier.get(name, now) != now]
-        if changed:
-            self._checksums = None
-            others = f" and {len(changed) - 1} more parameters" if len(changed) > 1 else ""
-            _warnings.warn(
-                f"each worker trains {changed[0]}{others} alone. Only what a torch optimizer "
-                "trains through Starling is synchronized"
+        # A single change may be a load.
+        trained = [name for name in changed if name in self._changed]
+        self._changed = changed
+        if trained:
+            others = f" and {len(trained) - 1} more parameters" if len(trained) > 1 else ""
+            raise RunError(
+                f"each worker trains {trained[0]}{others} alone, because this method synchronizes "
+                "only what a torch optimizer trains through Starling. Give it to one, use "
+                'method="methods/allreduce", or call requires_grad_(False) if it is not trained'
             )
 
 
@@ -151,14 +156,13 @@ def fingerprints(params: Sequence[torch.Tensor], by_sample: bool) -> torch.Tenso
 
 
 class ReplicaEqualityCheck:
-    """Warns if workers have drifted apart under a method that should keep them equal."""
+    """Raises if workers have drifted apart under a method that should keep them equal."""
 
     def __init__(self, comm: Communicator, parameters: Parameters, by_sample: bool) -> None:
         self._comm = comm
         self._parameters = parameters
         self._by_sample = by_sample
         self._count = 0
-        self._warned = False
         self._flags = AsyncHostFlags(len(parameters.params), comm)
 
     def count_from(self, step: int) -> None:
@@ -167,7 +171,7 @@ class ReplicaEqualityCheck:
     def tick(self) -> None:
         """All workers call it in the same step."""
         self._count += 1
-        self._warn_if_different(self._flags.receive(waits=False))
+        self._raise_if_different(self._flags.receive(waits=False))
         if self._count < 4 or not _is_due(self._count):
             return
         local_sums = fingerprints(self._parameters.params, self._by_sample)
@@ -176,13 +180,12 @@ class ReplicaEqualityCheck:
         differs = self._comm.sum(
             (~torch.isclose(local_sums, reference_sums, rtol=1e-5, atol=1e-6)).int()
         )
-        self._warn_if_different(self._flags.send(differs.bool()))
+        self._raise_if_different(self._flags.send(differs.bool()))
 
-    def _warn_if_different(self, differs: torch.Tensor | None) -> None:
-        if differs is None or self._warned or self._comm.has_aborted or not differs.any():
+    def _raise_if_different(self, differs: torch.Tensor | None) -> None:
+        if differs is None or self._comm.has_aborted or not differs.any():
             return
-        self._warned = True
-        _warnings.warn(
+        raise RunError(
             f"the workers' {self._parameters.names[differs.tolist().index(True)]} differ, although "
             "they get the same gradients. Each must make the same updates: none may skip a step, "
             "edit weights or set a learning rate by itself"

@@ -7,7 +7,6 @@ from typing import NoReturn
 
 import torch
 
-from starling import _warnings
 from starling._errors import RunError
 
 _ADVICE = (
@@ -22,16 +21,8 @@ def is_capturing(device: torch.device) -> bool:
 
 def refuse_captured_step() -> None:
     raise RunError(
-        "optimizer.step() was called while a CUDA graph is being captured. This method decides in "
-        f"each step whether and what to exchange, which the graph's replays would skip. {_ADVICE}"
-    )
-
-
-def warn_of_captured_step() -> None:
-    _warnings.warn(
-        "optimizer.step() was called while a CUDA graph is being captured. The graph's replays "
-        "repeat this step's peers and random numbers, which is right only if the method does the "
-        f"same in every step. {_ADVICE}"
+        "optimizer.step() was called while a CUDA graph is being captured. The host decides what "
+        f"each step of this method does, which the graph's replays would skip. {_ADVICE}"
     )
 
 

@@ -120,6 +120,11 @@ def before_load(model: torch.nn.Module, hook: Callable[..., None]) -> list[Remov
     ]
 
 
+def after_save(model: torch.nn.Module, hook: Callable[..., None]) -> RemovableHandle:
+    """Calls `hook` in state_dict() of `model`, and of a module that it only wraps."""
+    return _torch_internals.after_save(_modules_with_parameters(model)[0], hook)
+
+
 def refuse_saving(model: torch.nn.Module, why: str) -> None:
     """Makes state_dict() of `model` and its parts raise, until weights are loaded into it."""
 

@@ -73,8 +73,6 @@ def _worker_and_site_count(mesh: WorkerMesh, options: Options) -> tuple[int, int
         raise ConfigError(f"site is a folder that `starling sites` wrote, not {options.site!r}")
     if mesh.workers > 1:
         raise ConfigError("with site= the whole job is one worker; leave out group=")
-    if options.legacy:
-        raise ConfigError("legacy=True takes no site=")
     return _engine.read_site(os.fsencode(options.site))
 
 
@@ -124,8 +122,7 @@ class Plan:
             _device.use(parameters.device, options.deterministic or mesh.has_cpus)
         # A GPU gains nothing from small pieces, unless they overlap with the backward pass.
         self.is_whole = not (mesh.has_cpus or options.in_backward)
-        saves_memory = self.is_whole and not (options.deterministic or options.legacy)
-        may_defer = not (options.in_backward or (has_group and options.legacy))
+        saves_memory = self.is_whole and not options.deterministic
         self.asked = asked or _auto_request.resolve(options)
         source = _config.source(self.asked.method)
         self._request: _engine.PlanRequest = dict(
@@ -145,8 +142,8 @@ class Plan:
             has_inner=has_inner,
             sharded=parameters.sharded,
             one_update=one_update or self.is_whole,
-            may_send_x=not (options.legacy or options.deterministic or parameters.is_copy),
-            may_defer=may_defer and not options.is_exact_stage,
+            may_send_x=not (options.deterministic or parameters.is_copy),
+            may_defer=not (options.in_backward or options.is_exact_stage),
             saves_gpu_memory=saves_memory,
             narrow_vectors=False,
             rehearse=mesh.is_first,
@@ -163,7 +160,7 @@ class Plan:
         )
         self._plan_in_engine()
         sends_gradients = self.facts.replicated and not options.is_exact_stage
-        if sends_gradients and parameters.has_half and not options.legacy:
+        if sends_gradients and parameters.has_half:
             self._send_as_ddp_does()
         if saves_memory and has_inner:
             in_place_class = self._choose_in_place_class()
@@ -182,7 +179,7 @@ class Plan:
         if options.process_group is not None:
             self._check_with_process_group()
         stays_replicated = self.facts.replicated and not options.is_exact_stage
-        if self.inner and self.facts.workers > 1 and not (stays_replicated or options.legacy):
+        if self.inner and self.facts.workers > 1 and not stays_replicated:
             self.inner.require_local()
         self.sum_over_shards = None
         if len(mesh.peer_groups) > 1 and self.facts.takes_tokens:
@@ -258,7 +255,7 @@ class Plan:
         """Whether this is method="auto" in one job, and the script leaves the workers to it."""
         options = self._options
         is_one_job = options.site is None and options.process_group is None
-        tunes_recipe = options.in_backward or options.legacy or options.lanes is not None
+        tunes_recipe = options.in_backward or options.lanes is not None
         is_supported = torch.__version__ >= "2.7" and dist.get_backend() != "mpi"
         is_open = is_one_job and not (options.names_workers or tunes_recipe)
         return self.asked.may_begin_exact and self.has_inner and is_open and is_supported
@@ -311,7 +308,7 @@ class Plan:
         facts = self.facts
         options = self._options
         lazy = self.is_whole and self.inner is not None
-        lazy &= not (facts.workers_are_equal or facts.in_python or options.legacy)
+        lazy &= not (facts.workers_are_equal or facts.in_python)
         self.parameters.allocate(
             facts.offsets, facts.bucket_ends, options.gradients_only, lazy, self._needs_g()
         )
@@ -321,7 +318,7 @@ class Plan:
         options = self._options
         if options.is_exact_stage:
             return False
-        if self.inner is None or options.legacy or options.in_backward:
+        if self.inner is None or options.in_backward:
             return True
         # A script may clip sparse gradients, which g has made dense by then.
         is_sparse = any(vars(one).get("sparse") is True for one in self.parameters.model.modules())

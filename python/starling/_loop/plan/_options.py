@@ -25,7 +25,6 @@ class Options:
     broadcast_buffers: bool = True
     average_buffers: bool = False
     find_unused_parameters: bool = False
-    legacy: bool = False
     site: str | os.PathLike[str] | None = None
     run_name: str | None = None
     offload: bool | None = None

@@ -3,6 +3,7 @@
 import torch
 
 from starling import _warnings
+from starling._errors import RunError
 from starling._loop.engine._session import Session
 from starling._loop.model import _checks
 
@@ -17,7 +18,6 @@ class StepGuards:
         self._session = session
         # Whether the weights of a forward pass are still those of step(). None: not known yet.
         self.may_send_early: bool | None = None
-        self._has_warned_of_unused = False
         self._has_warned_of_pieces = False
 
     def start(self) -> None:
@@ -85,12 +85,12 @@ class StepGuards:
             return None
         if self._session.options.find_unused_parameters and not has_sent:
             return self._unused_everywhere()
-        if parameters.missing and active is None and not self._has_warned_of_unused:
-            self._has_warned_of_unused = True
-            _warnings.warn(
-                f"{parameters.names[min(parameters.missing)]} has no gradient, and is "
-                "updated with the others' or with zeros. With find_unused_parameters=True and "
-                "without in_backward, a parameter that no worker has used is left alone"
+        has_skipped = len(parameters.missing) == len(parameters.params)
+        if parameters.missing and active is None and not has_skipped:
+            raise RunError(
+                f"{parameters.names[min(parameters.missing)]} has no gradient, and would be "
+                "updated even if no worker has used it. As under DDP, pass "
+                "find_unused_parameters=True, and leave out in_backward"
             )
         return set()
 

@@ -7,53 +7,59 @@ import dataclasses
 import json
 from collections.abc import Callable
 
-import torch
-
 from starling import _warnings
 from starling._comm._store import JobStore, poll, with_timeout
-from starling._loop.engine._stepper import Stepper
-from starling._loop.model import _checks
-from starling._loop.plan import _engine_state
+from starling._loop.engine._averaging import Averager
+from starling._loop.engine._stepper import Phase, Stepper
+from starling._loop.model import _checks, _hooks
 from starling._loop.plan._loop_plan import learning_rate
 from starling._loop.stepping._frozen_drift import FrozenDriftCheck
 
 _RATES_EVERY = 256
 _TIMEOUT_SECONDS = 2.0  # for the other workers to report how they ended
+_UNEQUAL_END = (
+    "training has ended after {} steps with a different model in each worker, and the result of a "
+    "run is their average. What the script has saved or evaluated is one worker's model; call "
+    "average() in all processes before that"
+)
+_OWN_MODEL_SAVED = (
+    "the model's state_dict() after {} steps holds one worker's weights, and not the average that "
+    "is the result of a run. To save that in the loop, let all processes enter `with "
+    "model.averaged():` around the save"
+)
 
 
 @dataclasses.dataclass
 class EndReport:
-    """What the first process needs to compare the final models. It outlives the training."""
+    """What the first process needs to judge how the run has ended. It outlives the training."""
 
     store: JobStore
     workers: int
     facts: list[str]  # All is well if one of them holds in every worker.
-    steps: int
+    warning: str
     line: _warnings.Line | None
 
     def _holds_in_all(self, fact: str) -> bool:
         return self.store.count(f"end/{fact}") == self.workers
 
-    def _is_equal_or_saved(self) -> bool:
+    def _is_all_well(self) -> bool:
         poll(lambda: self._holds_in_all("all"), _TIMEOUT_SECONDS)
         return any(map(self._holds_in_all, self.facts))
 
-    def warn_if_unequal(self) -> None:
-        if not with_timeout(self._is_equal_or_saved, 2 * _TIMEOUT_SECONDS):
-            _warnings.warn(
-                f"training has ended after {self.steps} steps with a different model in each "
-                "worker, and the result of a run is their average. What the script has saved or "
-                "evaluated is one worker's model; call average() in all processes before that",
-                self.line,
-            )
+    def warn_of_own_model(self) -> None:
+        if not self.facts or not with_timeout(self._is_all_well, 2 * _TIMEOUT_SECONDS):
+            _warnings.warn(self.warning, self.line)
 
 
 class ReplicaDriftCheck:
-    """Warns if workers use different learning rates, or end training with unaveraged models."""
+    """Warns if workers use different learning rates, or if one's model may pass for the result."""
 
-    def __init__(self, stepper: Stepper, synchronized: Callable[[], set[int]]) -> None:
+    def __init__(
+        self, stepper: Stepper, averager: Averager, synchronized: Callable[[], set[int]]
+    ) -> None:
         self._frozen_check = FrozenDriftCheck(stepper.session, synchronized)
         self._stepper = stepper
+        self._averager = averager
         self._session = stepper.session
         self._line = _warnings.script_line()  # At exit no script is running.
         self._rates: list[float] = []
@@ -61,15 +67,31 @@ class ReplicaDriftCheck:
         # The step of the latest event of each kind, or -1.
         self._stepped_at = -1
         self._averaged_at = -1
-        self._saved_at = -1
+        self._saved_at = -1  # the optimizer's state
         self._stopped_at = -1
+        self._own_model_saved_at = -1
+        self._is_average_saved_since = False
+        self._hook = _hooks.after_save(self._session.model, _hooks.weakly(self._after_model_save))
+
+    def close(self) -> None:
+        self._hook.remove()
+
+    def _after_model_save(self, *_: object) -> None:
+        stepper = self._stepper
+        if self._stepped_at < 0 or self._session.has_ended:
+            return
+        is_average = stepper.is_average or stepper.phase is Phase.AVERAGED
+        self._is_average_saved_since = (
+            is_average or self._averager.has_ended_with_average or self._follows_exact_average()
+        )
+        if not self._is_average_saved_since:
+            self._own_model_saved_at = stepper.steps
 
     def after_step(self) -> None:
         if self._stepped_at < 0:
             self._frozen_check.start()
         self._stepped_at = self._stepper.steps
         self._averaged_at = -1
-        self._saved_at = -1
         self._rates = [*map(learning_rate, self._session.groups())]
         is_power_of_two = self._stepped_at & (self._stepped_at - 1) == 0
         if is_power_of_two or self._stepped_at % _RATES_EVERY == 0:
@@ -123,21 +145,19 @@ class ReplicaDriftCheck:
             )
 
     def before_end(self, at_exit: bool) -> EndReport | None:
-        """Tells the other workers which model this one ends with, and whether it was saved."""
-        stepper = self._stepper
+        """Tells the other workers which model this one ends with, and what it has saved."""
         session = self._session
-        if self._stepped_at < 0 or self._averaged_at == stepper.steps or session.has_ended:
+        steps = self._stepper.steps
+        if self._stepped_at < 0 or session.has_ended:
             return None
-        self._compare_rates(_warnings.script_line() or self._line)
-        self._frozen_check.compare(self._peer_store(), stepper.steps)
-        fingerprint = _checks.fingerprints(session.parameters.params, by_sample=True).sum()
-        # Many scripts for DDP call state_dict() in every process, and write it in rank 0 alone.
-        is_saved = self._saved_at == stepper.steps and (
-            self._stopped_at == stepper.steps or not at_exit
-        )
-        facts = [f"model {float(fingerprint):.7g}"]
-        if is_saved:
-            facts.append("saved")
+        line = _warnings.script_line() or self._line
+        facts = [f"checkpoint {self._saved_at}"]
+        is_averaged = self._averaged_at == steps
+        if not is_averaged:
+            self._compare_rates(line)
+            self._frozen_check.compare(self._peer_store(), steps)
+            fingerprint = _checks.fingerprints(session.parameters.params, by_sample=True).sum()
+            facts.append(f"model {float(fingerprint):.7g}")
         store = self._peer_store()
 
         def publish() -> None:
@@ -145,21 +165,33 @@ class ReplicaDriftCheck:
                 store.add(f"end/{fact}")
 
         with_timeout(publish)
-        is_site = session.options.site is not None
-        if not session.mesh.is_first or (is_site and (is_saved or self._follows_exact_average())):
+        if not session.mesh.is_first:
             return None
-        line = _warnings.script_line() or self._line
-        # The other sites have other stores, so nothing is known to hold for all.
-        return EndReport(store, session.mesh.workers, [] if is_site else facts, stepper.steps, line)
+        is_site = session.options.site is not None
+        if is_averaged or (is_site and self._follows_exact_average()):
+            saved_at = self._own_model_saved_at
+            if saved_at < 0 or (saved_at < steps and self._is_average_saved_since):
+                return None
+            warning = _OWN_MODEL_SAVED.format(saved_at)
+        else:
+            saved_at = steps
+            warning = _UNEQUAL_END.format(steps)
+        checkpoint, *equal_models = facts
+        # Many scripts for DDP call state_dict() in every process, and write it in rank 0 alone.
+        is_deliberate = self._stopped_at == saved_at or not at_exit
+        is_checkpoint = self._saved_at == saved_at and (
+            is_deliberate or (is_averaged and self._is_average_saved_since)
+        )
+        if is_site:  # The other sites have other stores, so nothing is known to hold for all.
+            return None if is_checkpoint else EndReport(store, 1, [], warning, line)
+        excuses = [checkpoint, *equal_models] if is_checkpoint else equal_models
+        return EndReport(store, session.mesh.workers, excuses, warning, line)
 
     def _follows_exact_average(self) -> bool:
-        """Whether the last step has given all sites the same model."""
-        session = self._session
-        facts = session.facts
+        """Whether the last step has given all workers the same model."""
+        facts = self._session.facts
         if self._stepper.steps % facts.every_steps != 0:
             return False
-        if facts.has_topology or facts.stays_in_flight:
-            return False
-        # Fragments and `blend` leave a site's weights apart from the anchor.
-        anchor = _engine_state.entries(session.engine).get(_engine_state.ANCHOR)
-        return not isinstance(anchor, torch.Tensor) or session.parameters.equal(anchor)
+        # Fragments and `blend` leave a worker's weights apart from the anchor.
+        is_partial = facts.algorithm_number("fragments") > 1 or facts.algorithm_number("blend") > 0
+        return facts.has_outer_step and not (facts.stays_in_flight or is_partial)
