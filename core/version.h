@@ -5,8 +5,8 @@
 namespace starling {
 
 // tools/wheel/metadata.py reads this line. Raise it for every release, and enter it in CITATION.cff
-// and in the table of formats in docs/upgrade.md.
-inline constexpr char kStarlingVersion[] = "0.7.0";
+// and in the table of formats in docs/stored_work.md.
+inline constexpr char kStarlingVersion[] = "0.8.0";
 
 }  // namespace starling
 
