@@ -49,7 +49,6 @@ starling_library(
         ":names",
         ":network",
         "//core:status",
-        "//third_party/glog",
     ],
 )
 

@@ -8,7 +8,6 @@
 #include "absl/strings/string_view.h"
 #include "comm/processes/names.h"
 #include "core/status.h"
-#include "glog/logging.h"
 
 namespace starling {
 namespace {
@@ -19,6 +18,12 @@ std::string WhereToListen(const std::string& host, const LaunchEnvironment& laun
   const auto address = NumericAddress(host);
   const bool is_meant = host == "localhost" || IsLoopback(host) || launch.local_size == launch.size;
   return address.ok() && IsLoopback(*address) && !is_meant ? "0.0.0.0" : host;
+}
+
+// A host that does not exist is left to the listener, which says so.
+bool IsOpenToOtherMachines(const std::string& host, const LaunchEnvironment& launch) {
+  const auto address = NumericAddress(WhereToListen(host, launch));
+  return address.ok() && !IsLoopback(*address);
 }
 
 }  // namespace
@@ -52,9 +57,10 @@ absl::StatusOr<std::unique_ptr<ControlChannel>> MeetAtMaster(
   // torchrun gives all processes of a run the same id, which is "none" if its user chose none.
   const char* id_text = get("TORCHELASTIC_RUN_ID");
   const std::string id = id_text == nullptr || *id_text == '\0' ? "none" : id_text;
-  if (id == "none" && launch.rank == 0) {
-    LOG(WARNING) << place << ": whoever reaches this port may join the run while it starts; "
-                 << "torchrun --rdzv_id=SECRET keeps strangers out";
+  if (id == "none" && IsOpenToOtherMachines(host, launch)) {
+    return absl::InvalidArgumentError(
+        absl::StrCat(place, ": whoever reaches this port could join the run; give it a secret, ",
+                     "with torchrun --rdzv_id=SECRET or in TORCHELASTIC_RUN_ID"));
   }
   const std::string word = absl::BytesToHexString(absl::string_view(id).substr(0, 100));
   absl::StatusOr<std::unique_ptr<ControlChannel>> channel;

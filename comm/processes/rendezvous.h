@@ -3,8 +3,7 @@
 // listens.
 //
 // Only processes of the same run get in: those with the same TORCHELASTIC_RUN_ID, which torchrun
-// sets. Where it is missing or "none", whoever reaches the port may join while the run starts, and
-// process 0 says so in a warning.
+// sets. Where it is missing or "none", the processes meet only on loopback.
 //
 // If torchrun's agent listens at that port itself, it sets TORCHELASTIC_USE_AGENT_STORE. Process 0
 // then takes the next port.

@@ -123,15 +123,16 @@ TEST(Rendezvous, OnlyProcessesOfTheSameRunMeet) {
   start.join();
 }
 
-TEST(Rendezvous, SaysThatStrangersMayJoin) {
-  Variables variables = At("127.0.0.1", FreePort());
+TEST(Rendezvous, NeedsASecretBeyondLoopback) {
   for (const char* id : {"", "none"}) {
+    Variables variables = At("127.0.0.1", FreePort());
     variables["TORCHELASTIC_RUN_ID"] = id;
-    testing::internal::CaptureStderr();
     EXPECT_EQ(MeetAll(variables, 2), absl::OkStatus());
-    EXPECT_THAT(testing::internal::GetCapturedStderr(),
-                HasSubstr("whoever reaches this port may join the run while it starts; torchrun "
-                          "--rdzv_id=SECRET keeps strangers out"));
+    variables["MASTER_ADDR"] = "0.0.0.0";
+    for (const int rank : {0, 1}) {
+      EXPECT_THAT(std::string(Meet(rank, 2, variables).status().message()),
+                  HasSubstr("give it a secret, with torchrun --rdzv_id=SECRET"));
+    }
   }
 }
 
@@ -167,7 +168,9 @@ TEST(Rendezvous, SaysWhatIsWrongWithThePlace) {
   EXPECT_EQ(complaint(0, At("127.0.0.1", taken.port())),
             absl::StrCat("MASTER_ADDR=127.0.0.1, MASTER_PORT=", taken.port(), ": port ",
                          taken.port(), " of 127.0.0.1 is taken by another program or run"));
-  EXPECT_THAT(complaint(0, At("192.0.2.1", 1234)),
+  Variables elsewhere = At("192.0.2.1", 1234);
+  elsewhere["TORCHELASTIC_RUN_ID"] = "secret";
+  EXPECT_THAT(complaint(0, elsewhere),
               HasSubstr("192.0.2.1 is no address of this machine, where process 0 runs; it has "));
   EXPECT_THAT(complaint(0, At("no-such-host.invalid", 1234)),
               HasSubstr("there is no host \"no-such-host.invalid\""));
