@@ -34,7 +34,7 @@ def find(pattern):
                   for path in glob.glob(os.path.join(ROOT, pattern), recursive=True))
 
 
-PAGES = ["README.md", "CONTRIBUTING.md", "SECURITY.md"] + find("docs/*.md")
+PAGES = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"] + find("docs/*.md")
 READMES = [page for room in ROOMS.split("|") if room != "tools"  # which has templates of pages
            for page in find(room + "/**/README.md")]
 

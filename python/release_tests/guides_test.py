@@ -164,7 +164,8 @@ class GuidesTest(unittest.TestCase):
         self.assertIn('method="auto"', starling(*advise[1:]))
         self.assertIn("one_peer_exp", starling(*predict[1:]))
 
-        script = patched(script, accum_adam).replace("set={", 'set={"workers_per_node": 2, ')
+        script = patched(script, accum_adam)
+        script = script.replace("params=groups", 'params=groups, set={"workers_per_node": 2}')
         self.assertLess(numbers(torchrun(script, 4))[-1], 5)  # Guessing has ln 256 = 5.5.
 
     def test_across_sites(self):

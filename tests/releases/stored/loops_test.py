@@ -16,7 +16,7 @@ import without_fsdp2
 import workers
 
 HERE = Path(__file__).absolute().parent
-# With the arguments of starling.Optimizer that docs/upgrade.md tells their scripts to add.
+# With the arguments of starling.Optimizer that CHANGELOG.md tells their scripts to add.
 RELEASES = {"0f58983e": {"broadcast_buffers": False}, "36e5f7e9": {}}
 HAS_FSDP2 = torch.__version__ >= "2.6"  # It compares as a version.
 
