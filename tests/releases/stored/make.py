@@ -172,6 +172,10 @@ RUNS_OF = {
         "fragments": BOWL + TRAIL + SLOW_LINK + ADAMW,
         "table": MLP + TABLE + RING + train("eval_every_steps: 4 gradient_norm_examples: 8"),
     },
+    "53c977d4": {
+        "local_sgd": BOWL + TRAIL + algorithm("local_sgd") + "mixing { every_steps: 3 }",
+        "fragments": BOWL + TRAIL + SLOW_LINK.replace("16 ", "16 revision: 2 ", 1) + ADAMW,
+    },
 }
 # A release that keeps the format of the one before it need not repeat all common runs.
 UNCHANGED = {"allreduce", "leave", "osgp", "stale", "tracking"}
@@ -179,6 +183,7 @@ LEFT_OUT = {
     "d77703c9": UNCHANGED,
     "49ad9885": UNCHANGED | {"arms", "gossip"},
     "8211d3ee": UNCHANGED | {"arms", "lost_worker"},
+    "53c977d4": UNCHANGED | {"arms", "lost_worker"},
 }
 ARMS = (
     BOWL
@@ -205,6 +210,15 @@ RECIPE_RUNS_OF = {
             "--config=methods/slow_link",
             *SMALL,
             '--set=optimizer={name: "adamw" config {lr: 0.01 weight_decay: 0.3}}',
+        ],
+    },
+    "53c977d4": {
+        "slow_link": ["--config=methods/slow_link", *SMALL],
+        "slow_link_v1": ["--config=methods/slow_link_v1", *SMALL],
+        "gossip_accum_adam": [
+            "--config=methods/gossip_accum_adam",
+            *(flag for flag in SMALL if "every_steps" not in flag),
+            "--set=workers_per_node=2",
         ],
     },
 }
@@ -248,6 +262,10 @@ SWEEPS_OF = {
         "task_axis": f'base {{ {BOWL}{train()} }} {RATES} task_axis: "topology.name"'
         + ' axis { path: "topology.name" values: ["ring", "complete"] }',
     },
+    "53c977d4": {
+        "slow_link": f"base {{ {BOWL}{IID}{train()} }} {SLOW_LINK_ARM}{RATES}",
+        "half_slow_link": f"base {{ {PACED}{IID}{train(steps=40)} }} {SLOW_LINK_ARM}seeds: 3",
+    },
 }
 HALF = f"base {{ {PACED}{RING}{train(steps=40)} }} seeds: 3"
 LOST = (
@@ -263,6 +281,8 @@ MODULES_OF = {
     "auto_saves": ["auto_one_job", *AUTO_JOB],
     "auto_distributed": ["auto_one_job", *AUTO_JOB],
     "auto_nodes": ["auto_one_job", *AUTO_JOB],
+    "auto_stages": ["auto_one_job", *AUTO_JOB],
+    "gossip": ["auto_one_job", *AUTO_JOB],
     "auto_labs": AUTO_JOB,
     "auto_frameworks": ["auto_task", "fsdp2"],
     "auto_fsdp2": ["auto_frameworks", "auto_task", "fsdp2"],

@@ -26,9 +26,11 @@ RELEASES = {
     "auto_saves": ["8211d3ee"],
     "auto_distributed": ["8211d3ee"],
     "auto_nodes": ["8211d3ee"],
-    "auto_labs": ["8211d3ee"],
+    "auto_labs": ["8211d3ee", "53c977d4"],
     "auto_frameworks": ["8211d3ee"],
     "auto_fsdp2": ["8211d3ee"],
+    "auto_stages": ["53c977d4"],
+    "gossip": ["53c977d4"],
 }
 
 

@@ -1,8 +1,8 @@
-"""A script's loop under method="auto", with the variations that a Case names."""
+"""A script's loop, by default under method="auto", with the variations that a Case names."""
 
 import contextlib
 import dataclasses
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +13,7 @@ import torch.distributed as dist
 from auto_task import BATCH, OPTIMIZERS, SIGNALS, Net, batch_of, values
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import fully_shard
+from torch.nn.parallel import DistributedDataParallel
 
 Result = dict[str, Any]
 
@@ -22,12 +23,17 @@ class Case:
     """A run and its checkpoint.
 
     Timing must not change a resumed run's choice. That takes two reviews of at least 8 steps each,
-    so a case either ends within 15 steps of its checkpoint, or turns the reviews off.
+    so a case either ends within 15 steps of its checkpoint, or turns the reviews off. All-reduce
+    between nodes can end after 3 steps.
     """
 
     saver: type[auto_savers.Each] | None = auto_savers.Each  # Without one, it is only replayed.
     optimizers: tuple[str, ...] = ("adamw",)  # With none, Starling trains with its own.
     wraps_optimizer: bool = False
+    weight_decay: float = 0  # of the matrices, in a group of Starling's own optimizer
+    group: str | None = None
+    nodes: int | None = None  # if they differ from those of the other cases
+    idle_steps: bool = False
     init_sync: bool = True
     inside: str = ""  # "ddp" or "fsdp2" in workers of two processes
     dtype: torch.dtype = torch.float32
@@ -40,7 +46,10 @@ class Case:
     settings: dict[str, Any] = dataclasses.field(default_factory=dict)
     saved_at: int = 15
     steps: int = 29
-    exchange_steps: float = 2.5  # what the release was made to measure
+    # What the release was made to measure:
+    exchange_steps: float = 2.5
+    waiting_steps: float = 0  # for an all-reduce
+    recipes: tuple[str, ...] = ()  # the stages that it must then pass through
 
     @property
     def has_history(self) -> bool:
@@ -48,11 +57,22 @@ class Case:
         return self.method == "auto" and len(self.optimizers) < 2
 
 
+def _engine_tensors(state: object, path: str = "") -> Iterator[tuple[str, torch.Tensor]]:
+    """Yields the method's tensors in a group, such as an anchor or AccumAdam's moments."""
+    if isinstance(state, Mapping):
+        for key, value in state.items():
+            yield from _engine_tensors(value, f"{path}/{key}")
+    elif isinstance(state, torch.Tensor) and state.is_floating_point() and "/engine/" in path:
+        yield path.partition("/engine/")[2], state.clone()
+
+
 class Job:
     def __init__(self, case: Case, seed: int, site: str | None = None, **settings: Any) -> None:
         self.case = case
         self.net = Net(seed, case.dtype, case.width)
         options: dict[str, Any] = {"set": {**case.settings, **settings} or None, "site": site}
+        if case.group:
+            options["group"] = case.group
         if case.inside:
             shape = dist.get_world_size() // 2, 2
             mesh = init_device_mesh("cpu", shape, mesh_dim_names=("worker", "shard"))["shard"]
@@ -67,8 +87,15 @@ class Job:
         ]
         self.model: torch.nn.Module = self.net
         self.face: Any
+        if case.weight_decay:
+            options["params"] = [
+                {"params": weights[0::2], "weight_decay": case.weight_decay},
+                {"params": weights[1::2], "weight_decay": 0.0},
+            ]
         if case.wraps_optimizer:
-            self.face = starling.Optimizer(self.net, case.method, *self.optimizers, **options)
+            if case.inside == "ddp":
+                self.model = DistributedDataParallel(self.net, process_group=mesh.get_group())
+            self.face = starling.Optimizer(self.model, case.method, *self.optimizers, **options)
             self.optimizers = [self.face]
         else:
             self.face = starling.DataParallel(
@@ -93,11 +120,13 @@ class Job:
 
     def _make_step(self, step: int) -> None:
         worker = self.face.worker
-        rank_in_worker = dist.get_rank() % 2 if self.case.inside else 0
+        reader = 2 * worker + dist.get_rank() % 2 if self.case.inside else 2 * worker
+        if self.case.recipes or self.case.group:  # A process keeps its data as workers change.
+            reader = dist.get_rank()
         if self.case.counts_tokens:
             self.face.add_tokens(BATCH + worker)
         factor = SIGNALS[self.case.signal](worker, step)
-        loss = self.model(batch_of(step, 2 * worker + rank_in_worker))
+        loss = self.model(batch_of(step, reader))
         (factor * loss).backward()
         for optimizer in self.optimizers:
             optimizer.step()
@@ -108,21 +137,45 @@ class Job:
             for parameter in self.net.parameters():
                 parameter.data.clamp_(-0.3, 0.3)
 
+    def _state(self, step: int) -> Result:
+        """Returns what a checkpoint must restore in this process."""
+
+        def copied(tensor: torch.Tensor) -> torch.Tensor:
+            return getattr(tensor, "to_local", tensor.detach)().detach().clone()
+
+        states = [optimizer.state_dict() for optimizer in self.optimizers]
+        return {
+            "step": step,
+            "weights": [copied(weight) for weight in self.net.parameters()],
+            "moments": [
+                {name: copied(value) for name, value in of_weight.items()}
+                for state in states
+                for _, of_weight in sorted(state["state"].items())
+            ],
+            "method": [dict(_engine_tensors(state["param_groups"][0])) for state in states],
+            "rates": [group["lr"] for state in states for group in state["param_groups"]],
+        }
+
     def train(self, after: Callable[[int], None] = lambda steps: None) -> Result:
         """Calls `after` with the run's number of steps whenever this worker has trained."""
         trained = []
-        for step in self.face.steps(self.case.steps):
+        at_checkpoint = {}
+        for step in self.face.steps(self.case.steps, idle_steps=self.case.idle_steps):
+            if step == self.case.saved_at:
+                at_checkpoint = self._state(step)
+            if step + 1 == self.case.steps:  # The last update may end with the average.
+                own = values(self.net)
             self._make_step(step)
             trained.append(step)
             after(step + 1)
         metrics = self.face.metrics()
         self.history = self.face.history
-        own = values(self.net)
         self.face.average()
         average = values(self.net)
         self.face.close()
         stride = len(own) // 200 + 1  # All values of a wide model would fill the archive.
         return {
+            "at_checkpoint": at_checkpoint,
             "own": own[::stride].clone(),
             "average": average[::stride].clone(),
             "trained": trained,
@@ -131,6 +184,8 @@ class Job:
 
 
 def assert_same_end(found: Result, whole: Result, name: str) -> None:
+    assert found["at_checkpoint"], f"{name} has left out the step of its checkpoint"
+    torch.testing.assert_close(found["at_checkpoint"], whole["at_checkpoint"], rtol=0, atol=0)
     for key in "own", "average":
         assert torch.equal(found[key], whole[key]), f"{name} is not the uninterrupted run"
     assert whole["average"].isfinite().all(), f"{name} has diverged"

@@ -10,12 +10,13 @@ from typing import Any
 
 import torch
 from auto_job import Case, Job, Result, assert_same_end
-from auto_savers import Flattened
+from auto_savers import Distributed, Flattened
 
 SITES = 0, 1
 CASES = {
     # Site 1 is slow. Every site sees step 50.
-    "idle": Case(counts_tokens=True, saved_at=50, steps=64),
+    "idle": Case(counts_tokens=True, idle_steps=True, saved_at=50, steps=64),
+    "distributed": Case(Distributed),
     "lanes": Case(optimizers=("momentum",), inside="ddp", signal="spikes"),
     "fsdp2": Case(Flattened, inside="fsdp2", dtype=torch.bfloat16),
     "two_optimizers": Case(optimizers=("momentum", "adamw")),

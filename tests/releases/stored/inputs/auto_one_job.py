@@ -18,11 +18,12 @@ class Cases:
     by_name: dict[str, Case]
 
     def job(self, name: str, seed: int, **settings: Any) -> Job:
-        describe_nodes(self.nodes)
-        return Job(self.by_name[name], seed, **settings)
+        case = self.by_name[name]
+        describe_nodes(case.nodes or self.nodes)
+        return Job(case, seed, **settings)
 
-    def resume(self, folder: Path, name: str) -> Result:
-        job = self.job(name, seed=2)
+    def resume(self, folder: Path, name: str, **settings: Any) -> Result:
+        job = self.job(name, seed=2, **settings)
         job.load(folder / name)
         return job.train()
 
@@ -38,17 +39,22 @@ class Cases:
         workers.run(self.processes, lambda: self._store_resumes(Path(folder)))
 
     def _train_whole(self, folder: Path, name: str) -> tuple[Result, Any]:
-        from fake_times import pretend
+        from fake_times import pretend, pretend_waits
 
         case = self.by_name[name]
         pretend(case.exchange_steps)
+        pretend_waits(case.waiting_steps)
         job = self.job(name, seed=1)
 
         def save(steps: int) -> None:
             if case.saver and steps == case.saved_at:
                 job.save(folder / name)
 
-        return job.train(save), job.history
+        end = job.train(save)
+        choices = job.history.get("choice", [])
+        recipes = dict.fromkeys(choice.get("precision", choice["recipe"]) for choice in choices)
+        assert not case.recipes or tuple(recipes) == case.recipes, f"{name} has made {choices}"
+        return end, job.history
 
     def _store_whole_runs(self, folder: Path) -> None:
         ends = {}
