@@ -9,7 +9,6 @@ from combinations import check, column, job_of, refusal
 
 # isort: split
 import workers
-from apis import told
 from sharded_jobs import ShardedJob, warm_up
 from site_jobs import sites
 from starling import _engine
@@ -57,13 +56,11 @@ class ShardsTest(unittest.TestCase):
         mesh = init_device_mesh("cpu", (2, 2), mesh_dim_names=("workers", "shards"))["shards"]
 
         def train(job):
-            if job.api in FRAMEWORKS:  # They shard the model themselves.
+            if job.api in FRAMEWORKS - {"Fabric"}:  # They shard the model themselves.
                 ShardedJob(job.api, shards=2).run(job.api.lower())
             else:
                 job.train(mesh, group=mesh)
 
-        with told("only the first process's shard"):
-            job_of("starling.fabric").train(mesh, group=mesh)
         check(column("FSDP2"), train)
 
 

@@ -79,6 +79,7 @@ class Job:
     keeps_outer_step: bool = False  # of the method, in place of a plain average
     spare_weights: int = 0
     loader_workers: int = 0
+    fit_options: dict[str, Any] = dataclasses.field(default_factory=dict)  # of Lightning's fit()
     metric: Callable[[int], float] | None = None  # by step, for early stopping and the best model
 
     def run(self, framework: str) -> dict[str, Any]:
@@ -176,14 +177,16 @@ class Job:
         )
         self.step, file = lambda: trainer.global_step, f"{self.disk}/last.ckpt"
         checkpoint = file if os.path.exists(file) else None
-        trainer.fit(self.model, self.loader, DataLoader(_numbers(2)), ckpt_path=checkpoint)
+        loaders = self.loader, DataLoader(_numbers(2))
+        trainer.fit(self.model, *loaders, ckpt_path=checkpoint, **self.fit_options)
         if self.metric:
-            self.model.load_state_dict(torch.load(best.best_model_path)["state_dict"])
+            saved = torch.load(best.best_model_path, **self.fit_options)
+            self.model.load_state_dict(saved["state_dict"])
 
     def _loop(self, api: Any, loader: Any, train: Any, save: Callable[[], Any]) -> None:
         batches = itertools.chain.from_iterable(itertools.repeat(loader))
         self.step = lambda: step
-        for step in api.steps(self.total):  # noqa: B007
+        for step in api.steps(self.total, idle_steps=True):  # noqa: B007
             train(batches)
             self.model.schedule.step()
             self.after_step(self, api)

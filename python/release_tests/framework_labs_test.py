@@ -1,6 +1,8 @@
 """The frameworks at labs whose files, time limits and validation sets differ."""
 
 import contextlib
+import fractions
+import functools
 import io
 import itertools
 import multiprocessing
@@ -10,6 +12,7 @@ import re
 import signal
 import unittest
 
+import lightning
 import peft
 import starling.hf
 import starling.lightning
@@ -222,6 +225,47 @@ class EarlyStoppingTest(unittest.TestCase):
             self.assertEqual(max(seen["batches"]) + 1, best_step + PATIENCE * EVALUATES)
             self.assertTrue(seen["w"].equal(stayed["evaluated"][best_step]))
 
+    def test_the_best_checkpoint_is_trusted_only_if_fit_is_told_to(self):
+        def site(fit_options, number, options):
+            def add_object(_, checkpoint):
+                checkpoint["note"] = fractions.Fraction(1, 3)
+
+            def lose_best(job, api):
+                if number == 1 and len(job.batches) == 2 * EVALUATES:
+                    pathlib.Path("disk1/best.ckpt").unlink()
+
+            Model.on_save_checkpoint = add_object
+            job = Job(f"disk{number}", 2 * EVALUATES, options, lose_best, metric=float)
+            job.fit_options = fit_options
+            try:
+                return job.run("lightning")["w"].tolist()
+            except starling.Error as error:
+                return str(error)
+
+        with sites(2) as run:
+            refusal, _ = at_both(run, "a", functools.partial(site, {}), (1, 1))
+        self.assertRegex(refusal, r"(?s)pass weights_only=False to fit\(\).*fractions.Fraction")
+        with sites(2) as run:
+            ends = at_both(run, "a", functools.partial(site, {"weights_only": False}), (1, 1))
+        self.assertIsInstance(ends[0], list)
+        self.assertEqual(*ends)
+
+    def test_a_moving_average_of_one_sites_model_is_refused(self):
+        def site():
+            as_under_torchrun()
+            trainer = lightning.Trainer(
+                accelerator="cpu",
+                strategy=starling.lightning.Strategy("methods/diloco", site=run.folder(0)),
+                callbacks=[lightning.pytorch.callbacks.WeightAveraging()],
+                max_steps=2,
+            )
+            with self.assertRaisesRegex(starling.ConfigError, "WeightAveraging would give"):
+                trainer.fit(Model(), torch.utils.data.DataLoader(range(8)))
+
+        with sites(2) as run:
+            run.start("0", 1, site)
+            run.results("0")
+
     @in_each(*TRAINERS)
     def test_sites_with_other_validation_sets_follow_their_mean(self, framework, run):
         def site(number, options):
@@ -278,6 +322,30 @@ class Stream(torch.utils.data.IterableDataset):
 
 
 class StreamTest(unittest.TestCase):
+    def test_a_site_whose_stream_begins_with_anothers_example_is_refused(self):
+        def site(number, first):
+            model = Model()
+            return starling.hf.Trainer(
+                model,
+                arguments(f"disk{number}", max_steps=2, save_strategy="no"),
+                data_collator=lambda _: {"labels": torch.arange(first, first + 16)[None]},
+                train_dataset=Stream(),
+                optimizers=(model.sgd, model.schedule),
+                method={"algorithm": "diloco", "min_workers": 2},
+                site=run.folder(number),
+                own_sampler=True,
+            ).train()
+
+        def refused():
+            self.assertRaisesRegex(starling.ConfigError, "equal in the first example", site, 1, 0)
+
+        with sites(2) as run:
+            run.start("0", 1, lambda: site(0, first=0).global_step)
+            run.start("refused", 1, refused)
+            run.results("refused")
+            run.start("1", 1, lambda: site(1, first=1).global_step)
+            self.assertEqual(run.results("0") + run.results("1"), [2, 2])
+
     def test_equal_streams_are_named_and_a_joiner_does_not_reread_its_own(self):
         def site(number, stops_at=None):
             class TimeLimit(transformers.TrainerCallback):

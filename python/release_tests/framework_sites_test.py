@@ -125,6 +125,37 @@ class FrameworksTest(unittest.TestCase):
         for key in "w", "evaluated":
             torch.testing.assert_close(slow[key], fast[key], rtol=0, atol=0)
 
+    @in_each(*TRAINERS)
+    def test_a_site_idles_by_default_only_on_a_common_dataset(self, framework, run):
+        def site(number, **options):
+            pretend(exchange_steps=0.5, slowness=(1, 2.5)[number])
+            options |= {"site": run.folder(number), "method": "auto", "set": {"min_workers": 2}}
+            options["steps_per_epoch"] = 14
+            job = Job(f"disk{number}", 14, options, examples=(36, 20)[number])
+            return list(job.run(framework)["batches"])
+
+        def refused():
+            words = r"training data \(20 examples against 36 examples\).*idle_steps=False"
+            self.assertRaisesRegex(starling.ConfigError, words, site, 1)
+
+        run.start("0", 1, lambda: site(0))
+        run.start("refused", 1, refused)
+        run.results("refused")
+        run.start("1", 1, lambda: site(1, idle_steps=False))
+        self.assertEqual(run.results("0") + run.results("1"), [list(range(14))] * 2)
+
+    @in_each(*TRAINERS)
+    def test_every_hook_after_the_last_update_sees_the_result(self, framework, run):
+        def site(number, options):
+            seen = []
+            job = Job(f"disk{number}", 5, options, lambda job, _: seen.append(job.model.w.tolist()))
+            self.assertEqual(job.run(framework)["w"].tolist(), seen[-1])
+            return seen
+
+        first, second = at_both(run, "a", site, (1, 1))
+        self.assertNotEqual(first[-2], second[-2])
+        self.assertEqual(first[-1], second[-1])
+
     @in_each("accelerate", "fabric")
     def test_loaders_follow_the_trained_model_and_not_a_teacher(self, framework, run):
         def site(number, options):
@@ -241,12 +272,18 @@ class FrameworksTest(unittest.TestCase):
         self.assertFalse(first.equal(tiny_gpt("abcdef")[0].lm_head.weight))
 
     @in_each("accelerate", "fabric")
-    def test_a_loader_that_stays_as_it_is_is_told(self, framework, run):
-        def site(number, options):
-            job = Job("disk", 2, options | {"own_sampler": number == 1}, shuffle=False)
-            with told(None if number else "own_sampler=True"):
+    def test_a_loader_that_stays_as_it_is_needs_own_sampler(self, framework, run):
+        def refused(_, options):
+            job = Job("disk", 2, options | {"run_name": "refused"}, shuffle=False)
+            self.assertRaisesRegex(starling.ConfigError, "own_sampler=True", job.run, framework)
+            self.assertTrue(job.model.w.equal(torch.ones(4)))
+
+        def site(_, options):
+            job = Job("disk", 2, options | {"own_sampler": True}, shuffle=False)
+            with told(None):
                 return job.run(framework)["batches"][0]
 
+        at_both(run, "refused", refused, (1, 1))
         self.assertEqual(at_both(run, "a", site, (1, 1)), [[[0, 1], [2, 3]]] * 2)
 
     def test_the_sampler_divides_a_pass_among_processes_and_refuses_bad_input(self):

@@ -1,8 +1,10 @@
 """Accelerate, Lightning and Fabric with a method, against their own DDP, and resumed."""
 
+import fractions
 import logging
 import os
 import pathlib
+import pickle
 import signal
 import time
 import unittest
@@ -107,19 +109,24 @@ class AccelerateTest(unittest.TestCase):
         return model
 
     @on(2)
-    def test_a_full_disk_spares_the_checkpoint_or_is_told_at_the_resume(self):
+    def test_a_full_disk_spares_the_checkpoint_or_its_resume_is_refused(self):
         accelerator, model, optimizer = self.prepared("diloco")
         train(model, optimizer, range(2))
         accelerator.save_state("last")
         train(model, optimizer, range(2, 8))
-        for failing, words in [
-            ("torch.serialization._save", None),
-            ("accelerate.checkpointing.save", "did not finish"),
-        ]:
+
+        def fail_to_save(failing):
             with mock.patch(failing, side_effect=OSError), self.assertRaises(OSError):
                 accelerator.save_state("last")
-            with told(words):
-                assert_same(self.resumed("last"), model, 0)
+
+        fail_to_save("torch.serialization._save")
+        with told(None):
+            assert_same(self.resumed("last"), model, 0)
+        fail_to_save("accelerate.checkpointing.save")
+        with self.assertRaisesRegex(starling.ConfigError, "did not finish.* delete the files"):
+            self.resumed("last")
+        os.remove(f"last/starling_{dist.get_rank()}.pt.pending")
+        assert_same(self.resumed("last"), model, 0)
         accelerator.save_state("last")
         dist.barrier()
         self.assertEqual(list(pathlib.Path("last").glob("*.pt.*")), [])
@@ -138,16 +145,29 @@ class AccelerateTest(unittest.TestCase):
                 self.resumed("last")
 
     @on(2)
-    def test_a_model_that_is_left_unwrapped_is_refused_if_it_is_trained(self):
+    def test_a_workers_file_is_trusted_as_the_rest_of_its_checkpoint(self):
+        accelerator, model, optimizer = self.prepared("diloco")
+        train(model, optimizer, range(2))
+        accelerator.save_state("last")
+        file = f"last/starling_{dist.get_rank()}.pt"
+        states = torch.load(file, weights_only=True)
+        states[0]["param_groups"][0]["note"] = fractions.Fraction(1, 3)
+        torch.save(states, file)
+        dist.barrier()
+        with self.assertRaisesRegex(pickle.UnpicklingError, "(?s)weights_only.*Fraction"):
+            accelerator.load_state("last")
+        accelerator.load_state("last", load_kwargs={"weights_only": False})
+        self.assertEqual(optimizer.param_groups[0]["note"], fractions.Fraction(1, 3))
+
+    @on(2)
+    def test_a_model_that_is_left_unwrapped_is_refused_unless_it_is_frozen(self):
         accelerator, wrapped, _ = self.prepared("diloco")
         model = accelerator.prepare_model(net(), evaluation_mode=True)
         with told(None):
             frozen = accelerator.prepare_model(net().requires_grad_(False), evaluation_mode=True)
             starling.accelerate.prepare(accelerator, wrapped, frozen, **METHODS["diloco"])
-        with told("requires_grad_"):
-            starling.accelerate.prepare(accelerator, model, **METHODS["diloco"])
         with self.assertRaisesRegex(starling.ConfigError, "without starling.DataParallel"):
-            starling.accelerate.prepare(accelerator, model, adamw(model), **METHODS["diloco"])
+            starling.accelerate.prepare(accelerator, model, **METHODS["diloco"])
 
     @on(2)
     def test_batches_that_process_0_sends_in_local_steps_get_a_warning(self):

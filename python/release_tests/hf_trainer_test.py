@@ -93,7 +93,10 @@ class TrainerTest(unittest.TestCase):
             "method": "methods/gossip",
             "settings": {"eval_strategy": "steps", "eval_steps": 3},
         }
-        with mock.patch.object(starling.Optimizer, "average"):
+        with (
+            mock.patch.object(starling.Optimizer, "average"),
+            mock.patch.object(TrainingHandle, "end_with_average"),
+        ):
             own = flat(trained(starling.hf.Trainer, "c", **method).model)
         average = mean(own)
         self.assertGreater((own - average).abs().max(), 1e-4)
@@ -110,7 +113,7 @@ class TrainerTest(unittest.TestCase):
         assert_same(resumed.model, first.model, 0)
 
     @on(2)
-    def test_a_failed_save_spares_the_workers_file_and_one_of_another_step_is_named(self):
+    def test_a_failed_save_spares_the_workers_file_and_one_of_another_step_is_refused(self):
         made = trained(starling.hf.Trainer, "a", method="methods/gossip")
         own = pathlib.Path(f"a/checkpoint-8/starling_{dist.get_rank()}.pt")
         whole = own.read_bytes()
@@ -119,7 +122,7 @@ class TrainerTest(unittest.TestCase):
             made._save_optimizer_and_scheduler(own.parent)
         self.assertEqual(own.read_bytes(), whole)
         own.replace(f"a/checkpoint-4/{own.name}")
-        with told("is of step 8, and the rest of its checkpoint of step 4"):
+        with self.assertRaisesRegex(starling.ConfigError, "is of step 8, and the rest .* step 4"):
             trained(starling.hf.Trainer, "b", checkpoint="a/checkpoint-4", method="methods/gossip")
 
     @on(2)
@@ -297,18 +300,60 @@ class TrainerTest(unittest.TestCase):
             self.assertEqual(TrainingHandle(made.starling).facts.timeout, expected)
 
     @on(2)
-    def test_callbacks_that_save_see_the_average_and_their_final_edits_are_named(self):
+    def test_callbacks_that_save_see_the_average_and_their_final_edits_are_averaged(self):
         class Exports(transformers.TrainerCallback):
             def on_save(self, args, state, control, model, **_):
                 seen.append(flat(model).clone())
 
             def on_train_end(self, args, state, control, model, **_):
-                model.lm_head.weight.data += args.process_index
+                model.lm_head.weight.data.fill_(args.process_index)
 
         seen = []
-        with told("after the final average"):
-            trained(starling.hf.Trainer, "a", callbacks=[Exports()], method="methods/diloco")
+        with told("so they were averaged again"):
+            made = trained(starling.hf.Trainer, "a", callbacks=[Exports()], method="methods/diloco")
         assert_same(GPT2LMHeadModel.from_pretrained("a/checkpoint-4"), seen[0], 0)
+        self.assertEqual(made.model.lm_head.weight.unique().tolist(), [0.5])
+
+    @on(2)
+    def test_a_final_edit_of_one_worker_stays_its_own(self):
+        class Edits(transformers.TrainerCallback):
+            def on_train_end(self, args, state, control, model, **_):
+                if args.process_index == 0:
+                    model.lm_head.weight.data.fill_(1)
+
+        with told(None):
+            made = trained(starling.hf.Trainer, "a", callbacks=[Edits()], method="methods/diloco")
+        self.assertEqual(bool((made.model.lm_head.weight == 1).all()), dist.get_rank() == 0)
+
+    @on(2)
+    def test_every_hook_after_the_last_update_sees_the_result(self):
+        class Exports(transformers.TrainerCallback):
+            def on_step_end(self, args, state, control, model, **_):
+                self.seen = flat(model)
+
+        for method in "methods/gossip", "auto":
+            options = {"method": method, "group": "process", "callbacks": [exports := Exports()]}
+            made = trained(starling.hf.Trainer, "a", **options)
+            assert_same(made.model, mean(flat(made.model)), 0)
+            assert_same(exports.seen, made.model, 0)
+            assert_same(GPT2LMHeadModel.from_pretrained("a/checkpoint-8"), made.model, 0)
+
+    @on(2)
+    def test_an_edit_that_would_be_lost_is_refused_and_any_other_stays(self):
+        def halve(*_, model, **__):
+            model.lm_head.weight.data *= 0.5
+
+        def result(kind, hook, **options):
+            callback = transformers.TrainerCallback()
+            setattr(callback, hook, halve)
+            settings = {"eval_strategy": "steps", "eval_steps": 4}
+            return trained(kind, hook, settings, callbacks=[callback], **options).model
+
+        for hook in "on_evaluate", "on_save":
+            with self.assertRaisesRegex(starling.ConfigError, "would be lost.* on_step_end"):
+                result(starling.hf.Trainer, hook, method="methods/diloco")
+            exact = result(starling.hf.Trainer, hook, method="auto")  # all-reduce on one machine
+            assert_same(exact, result(transformers.Trainer, hook), 1e-5)
 
     @on(2)
     def test_a_callback_that_averages_while_it_saves_keeps_the_average_and_its_edit(self):

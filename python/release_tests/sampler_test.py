@@ -59,15 +59,17 @@ class SamplerTest(unittest.TestCase):
                 self.assertEqual(batches_in(loop, range(3)), [4, 5, 6], (api, method))
 
     @on(2)
-    def test_a_checkpoint_without_a_step_gets_a_warning(self):
+    def test_a_checkpoint_without_a_step_is_refused_outside_steps(self):
         for momentum in 0, 0.9:
 
             def sgd(model, momentum=momentum):
                 return torch.optim.SGD(model.parameters(), 0.01, momentum)
 
             loop = resumed_after_four_steps("DataParallel", "allreduce", sgd)
-            with told("checkpoint holds no step"):
-                self.assertEqual(batches_in(loop, range(2)), [0, 1])
+            with self.assertRaisesRegex(starling.ConfigError, "holds no step.* start=step"):
+                batches_in(loop, range(2))
+            with told(None):
+                self.assertEqual(batches_in(loop, loop.api.steps(2, start=0)), [0, 1])
 
     @on(2)
     def test_steps_warns_that_it_counts_from_zero(self):

@@ -81,7 +81,7 @@ class JobTest(unittest.TestCase):
         with files.saving(files.content()):
             model[0].bias.data += 1
         with told("saved/0 was saved with another model"):
-            files.load()
+            files.load(torch.load)
 
     def test_deepspeed_and_fsdp1_are_refused_with_their_replacement(self):
         for kind in accelerate.DistributedType.DEEPSPEED, accelerate.DistributedType.FSDP:

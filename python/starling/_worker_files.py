@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 import torch
 
 from starling import _warnings
+from starling._errors import ConfigError
 from starling._loop._handle import has_outdated_record, replica_parts, restore_replica_parts
 from starling._loop._handle import steps_in as steps_in
 from starling._stored._lightning_files import worker_file_beside
@@ -22,20 +23,23 @@ if TYPE_CHECKING:
     from fsspec import AbstractFileSystem
     from lightning.fabric.plugins import CheckpointIO
 
+Reader = Callable[[str], Any]  # loads a file with the trust that the user has given its checkpoint
 _FOLDER = "starling_workers"
 _REPLICA = "starling_replica"
 
 
-def warn_of_steps(
-    file: "str | Path", worker_steps: list[int], checkpoint_steps: list[int], consequence: str
-) -> None:
+def describe_steps(file: "str | Path", worker_steps: list[int], checkpoint_steps: list[int]) -> str:
     here, there = (
         ", ".join(map(str, steps)) or "none" for steps in (worker_steps, checkpoint_steps)
     )
-    _warnings.warn(
+    return (
         f"{file} is of step {here}, and the rest of its checkpoint of step {there}: a save has "
-        f"failed, or the file is left from another one. {consequence}"
+        "failed, or the file is left from another one"
     )
+
+
+def warn_of_steps(file: "str | Path", worker_steps: list[int], checkpoint_steps: list[int]) -> None:
+    _warnings.warn(f"{describe_steps(file, worker_steps, checkpoint_steps)}. It is ignored")
 
 
 def of_replica(state: object) -> dict[str, Any] | None:
@@ -51,14 +55,14 @@ def is_of_replica(content: object) -> bool:
 def restore_replica(file: "str | Path", content: dict[str, Any], of_first: object) -> None:
     parts = content[_REPLICA]
     if not restore_replica_parts(of_first, parts):
-        warn_of_steps(file, [part["steps"] for part in parts], steps_in(of_first), "It is ignored")
+        warn_of_steps(file, [part["steps"] for part in parts], steps_in(of_first))
 
 
 @contextlib.contextmanager
 def replacing(file: str, state: object) -> Iterator[None]:
     """Replaces `file` atomically after the block.
 
-    If that fails, `read_worker_state` will say so.
+    If that fails, `read_worker_state` refuses the checkpoint.
     """
     try:
         with open(f"{file}.partial", "wb") as stream:
@@ -74,14 +78,19 @@ def replacing(file: str, state: object) -> Iterator[None]:
     os.replace(f"{file}.pending", file)
 
 
-def read_worker_state(file: str) -> Any:
+def read_weights(file: str, weights_only: bool = True) -> Any:
+    return torch.load(file, map_location="cpu", weights_only=weights_only)
+
+
+def read_worker_state(file: str, read: Reader = read_weights) -> Any:
     """Returns what `replacing` has saved, or None."""
     if os.path.exists(f"{file}.pending"):
-        _warnings.warn(
+        raise ConfigError(
             f"the last save to {os.path.dirname(file)} did not finish, so its files may be of "
-            "different steps. If there is another checkpoint, resume from that"
+            "different steps. Resume from another checkpoint, or delete the files *.pending to "
+            "take this one as it is"
         )
-    return torch.load(file, map_location="cpu", weights_only=True) if os.path.exists(file) else None
+    return read(file) if os.path.exists(file) else None
 
 
 def _filesystem_of(path: "str | Path") -> tuple["AbstractFileSystem", str]:
@@ -149,7 +158,7 @@ def load(
             checkpoint_steps = steps_in([checkpoint.get(key) for key in worker_state])
             if worker_steps == checkpoint_steps:
                 return {**checkpoint, **worker_state}
-            warn_of_steps(file, worker_steps, checkpoint_steps, "It is ignored")
+            warn_of_steps(file, worker_steps, checkpoint_steps)
     return checkpoint  # The optimizer warns that it has only worker 0's state.
 
 

@@ -4,9 +4,8 @@ import functools
 from typing import TYPE_CHECKING, Any
 
 import torch
-from torch.nn.parallel import DistributedDataParallel
 
-from starling import _config, _torch_internals, _warnings
+from starling import _config, _torch_internals
 from starling._comm import _worker_mesh
 from starling._comm._terms import Term
 from starling._errors import ConfigError
@@ -32,22 +31,25 @@ _NEEDS = [
 
 
 def _watch_loaders(accelerator: "Accelerator", wrappers: list[DataParallel]) -> None:
-    """Patches backward() to warn of an unsuitable training loader.
+    """Patches backward() to check the training loader.
 
     Only backward() tells which loader is for training, and it may be prepared at any time.
     """
     original_backward = accelerator.backward
     has_warned = False
+    is_first = True
 
     @functools.wraps(original_backward)
     def backward(*arguments: Any, **options: Any) -> Any:
-        nonlocal has_warned
+        nonlocal has_warned, is_first
         loader = accelerator.gradient_state.active_dataloader
         if not has_warned:
             has_warned = warn_if_dispatched(accelerator, loader, wrappers)
         site = accelerator._starling_site
-        if loader is not None and site:
-            _loaders.warn_of_same_examples(site, [loader], ", prepared with the model or later")
+        # Later on, a validation that has left its loader early would leave that one active.
+        if is_first and loader is not None and site:
+            _loaders.refuse_same_examples(site, [loader], ", prepared with the model or later")
+        is_first = False
         if site:
             if loader is not None and not site.examples_per_step:
                 batches = accelerator.gradient_accumulation_steps
@@ -91,25 +93,20 @@ def _log_metrics_too(accelerator: "Accelerator", wrappers: list[DataParallel]) -
 
 
 def _check_wrapped(accelerator: "Accelerator", model: torch.nn.Module) -> None:
-    """Refuses a trained model that is not in DataParallel.
+    """Refuses a trainable model that is not in DataParallel.
 
     Accelerate returns a model as it is if it has prepared it before.
     """
     modules = [*accelerator._starling_wrappers, *model.modules()]
     wrappers = [module for module in modules if isinstance(module, DataParallel)]
     wrapped_ids = {id(p) for wrapper in wrappers for p in wrapper.parameters()}
-    unwrapped_ids = {id(p) for p in model.parameters() if p.requires_grad} - wrapped_ids
-    groups = [group for optimizer in accelerator._optimizers for group in optimizer.param_groups]
-    in_ddp = any(type(module) is DistributedDataParallel for module in model.modules())
-    problem = (
-        f"Accelerate has returned a {type(model).__name__} without starling.DataParallel, so the "
-        "method would not train it. Pass the model before accelerator.prepare() or prepare_model() "
-        f"gets it; if you did, install {_TESTED}, with which Starling is tested"
-    )
-    if in_ddp or any(id(p) in unwrapped_ids for group in groups for p in group["params"]):
-        raise ConfigError(problem)
-    if unwrapped_ids:  # It may be a teacher or a moving average.
-        _warnings.warn(f"{problem}. If it is not to be trained, call its requires_grad_(False)")
+    if any(p.requires_grad and id(p) not in wrapped_ids for p in model.parameters()):
+        raise ConfigError(
+            f"Accelerate has returned a {type(model).__name__} without starling.DataParallel, so "
+            "the method would not train it. If it is not to be trained, call its "
+            "requires_grad_(False). Otherwise pass it before accelerator.prepare() or "
+            f"prepare_model() gets it; if you did, install {_TESTED}, with which Starling is tested"
+        )
 
 
 def _prepare_shards(

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch.utils.data import DataLoader
 
-from starling import _config, _torch_internals, _warnings, _worker_files
+from starling import _config, _torch_internals, _worker_files
+from starling._errors import ConfigError
 from starling._frameworks._snapshot import snapshot
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
@@ -76,12 +77,12 @@ class Strategy(DDPStrategy):
             yield
 
     def setup_module(self, module: torch.nn.Module) -> DataParallel:
-        model = DataParallel(module, self._determine_ddp_device_ids(), **self._ddp_kwargs)
-        if TrainingHandle(model).is_sharded:
-            _warnings.warn(
-                "Fabric's strategy is made for DDP, so fabric.save() writes only the first "
-                "process's shard as the model. Save it with torch.distributed.checkpoint"
+        if any(hasattr(parameter, "to_local") for parameter in module.parameters()):
+            raise ConfigError(
+                "fabric.save() would write only the first shard of this model. Wrap it in "
+                "starling.DataParallel yourself, and save with torch.distributed.checkpoint"
             )
+        model = DataParallel(module, self._determine_ddp_device_ids(), **self._ddp_kwargs)
         self._models = [*self.models, model]
         if self._site:
             self._site.attach(model)
@@ -105,7 +106,7 @@ class Strategy(DDPStrategy):
 
     def optimizer_step(self, *arguments: Any, **options: Any) -> Any:
         if self._site and self._unchecked_loaders:
-            _loaders.warn_of_same_examples(self._site, self._unchecked_loaders, "")
+            _loaders.refuse_same_examples(self._site, self._unchecked_loaders, "")
             self._unchecked_loaders = []
         if self._site:
             self._site.weigh_by_examples()

@@ -16,7 +16,7 @@ from starling._comm._script_collectives import leave_to_adapter, warn_of_option
 from starling._errors import ConfigError
 from starling._frameworks import _accelerate_fsdp, _hf_checkpoints
 from starling._frameworks._accelerator import averaged_for, in_place_of_ddp, warn_if_dispatched
-from starling._frameworks._callback_edits import CallbackEdits
+from starling._frameworks._callback_edits import EditGuard, FinalEdits
 from starling._frameworks._hf_checkpoint_choice import CheckpointChoice
 from starling._frameworks._hf_site_loop import LAUNCH_ADVICE, NO_FOLDER, TrainerSiteLoop
 from starling._frameworks._shard_files import ShardFiles, plain_optimizers
@@ -148,6 +148,8 @@ class _StarlingCallback(transformers.TrainerCallback):
         **_: object,
     ) -> None:
         site_loop = self._trainer._site_loop
+        if state.global_step >= state.max_steps:
+            TrainingHandle(self._trainer._running()).end_with_average()
         if not site_loop or not site_loop.elastic_loop or args.enable_jit_checkpoint:
             return
         # A callback or another site may have requested the stop.
@@ -155,13 +157,17 @@ class _StarlingCallback(transformers.TrainerCallback):
             control.should_save = args.save_strategy != "no"
             control.should_training_stop = True
 
+    def on_evaluate(self, *_: object, **__: object) -> None:
+        self._trainer._edit_guard.after_evaluation()
+
     def on_train_end(self, *_: object, **__: object) -> None:
         run = self._trainer.starling
         if run is None:
             return
-        if not self._trainer._site_loop:
+        is_site = self._trainer._site_loop is not None
+        if not is_site:
             run.average()
-        self._trainer._final_edits = CallbackEdits(run)
+        self._trainer._final_edits = FinalEdits(run, is_site)
 
 
 class Trainer(transformers.Trainer):
@@ -170,8 +176,8 @@ class Trainer(transformers.Trainer):
     It takes the arguments of its base class, and those below. Start it with torchrun.
 
     During training `evaluate`, `predict` and `save_model` use the average of the workers' models.
-    A checkpoint holds that average, and a file with each worker's own state. `train` ends with the
-    average in every worker.
+    A checkpoint holds that average, and a file with each worker's own state. The last update ends
+    with the average in every worker.
 
     With FSDP2 and without `site`, the `dp_replicate_size` of the parallelism_config counts workers.
 
@@ -193,7 +199,8 @@ class Trainer(transformers.Trainer):
             list those in the sites' order, such as `[64, 32]`.
         idle_steps: With `site` and `method="auto"`, lets this site skip the forward and backward
             passes of some steps if it is slower than the others.
-            It is on by default, except with `own_sampler` or `split_epochs`.
+            It is on by default, except with `own_sampler` or `split_epochs`. That default refuses
+            sites whose datasets differ in length.
         steps_per_epoch: With `site`, the length of an epoch, for sites whose own would differ.
         own_metrics: With `site`, leaves early stopping and the best model to each site.
         check_base_model: With `site` and a PEFT model, refuses a site whose pretrained weights
@@ -211,7 +218,7 @@ class Trainer(transformers.Trainer):
     _wraps_model = False  # in DataParallel, where a worker runs DDP inside
     _averages_tokens = False  # over the processes that average their gradients
     _until_saved: contextlib.ExitStack | None = None  # It spans a checkpoint and its callbacks.
-    _final_edits: CallbackEdits | None = None
+    _final_edits: FinalEdits | None = None
     _checkpoint_choice: CheckpointChoice | None = None
 
     def __init__(
@@ -254,6 +261,7 @@ class Trainer(transformers.Trainer):
     def _configure_method(self, method: _config.Config, options: dict[str, Any]) -> None:
         self._method = method
         self._options = options
+        self._edit_guard = EditGuard("on_evaluate or on_save", instead="on_step_end")
         _torch_internals.expect(_NEEDS, _TESTED)
         checks_base_model = options.pop("check_base_model", True)
         if not isinstance(checks_base_model, bool):
@@ -425,7 +433,7 @@ class Trainer(transformers.Trainer):
         self._final_edits = None
         output = super().train(*arguments, **options)
         if self._final_edits is not None:
-            self._final_edits.warn_if_final()
+            self._final_edits.reconcile()
         return output
 
     def _complete(self, checkpoint: object) -> object:
@@ -461,12 +469,14 @@ class Trainer(transformers.Trainer):
 
     def _averaged(self, call: str) -> contextlib.AbstractContextManager[None]:
         evaluates = call != "save_model"
-        if self._site_loop:
-            return self._site_loop.averaged(evaluates)
         if self.starling is None:
             return contextlib.nullcontext()
-        is_final = self.control.should_training_stop
-        return averaged_for(f"trainer.{call}()", [self.starling], evaluates, is_final)
+        if self._site_loop:
+            averaged = self._site_loop.averaged(evaluates)
+        else:
+            is_final = self.control.should_training_stop
+            averaged = averaged_for(f"trainer.{call}()", [self.starling], evaluates, is_final)
+        return self._edit_guard.around(self.starling, averaged)
 
     def log(self, logs: dict[str, float], *arguments: Any, **options: Any) -> None:
         if self.starling is not None and "loss" in logs:
@@ -479,7 +489,9 @@ class Trainer(transformers.Trainer):
 
     def predict(self, *arguments: Any, **options: Any) -> "PredictionOutput":
         with self._averaged("predict"):
-            return super().predict(*arguments, **options)
+            output = super().predict(*arguments, **options)
+            self._edit_guard.after_evaluation()
+            return output
 
     def save_model(self, *arguments: Any, **options: Any) -> None:
         with self._averaged("save_model"), contextlib.ExitStack() as stack:
@@ -506,8 +518,6 @@ class Trainer(transformers.Trainer):
             if run and not TrainingHandle(run).is_inside_averaged:
                 stack = self._until_saved or own_stack
                 stack.enter_context(self._averaged("save_model"))
-                if TrainingHandle(run).is_inside_averaged:
-                    stack.callback(CallbackEdits(run).warn_if_lost)
             super()._save_checkpoint(*arguments, **options)
 
     def _load_best_model(self) -> None:
@@ -561,7 +571,7 @@ class Trainer(transformers.Trainer):
             return
         load_plain = functools.partial(super()._load_optimizer_and_scheduler, checkpoint)
         if self.is_fsdp_enabled:
-            has_method = self._shard_files(checkpoint).load(load_plain)
+            has_method = self._shard_files(checkpoint).load(_worker_files.read_weights, load_plain)
             _hf_checkpoints.load_scheduler(self, checkpoint)
         else:
             has_method = _hf_checkpoints.load(self, self._optimizer(), checkpoint)

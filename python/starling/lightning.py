@@ -73,8 +73,8 @@ class Strategy(MethodStrategy, pl.strategies.DDPStrategy):
 
         Trainer(strategy=starling.lightning.Strategy("methods/diloco"), devices=4)
 
-    Validation uses the average of the workers' models, and `fit` ends with it. A checkpoint holds
-    that average, and each worker's own state is in the folder `starling_workers` beside it.
+    Validation uses the average of the workers' models, and the last update ends with it. A
+    checkpoint holds that average, and each worker's own state is in `starling_workers` beside it.
     SIGTERM and Slurm's signal to requeue take effect when all workers are after the same step.
 
     Args:
@@ -94,13 +94,18 @@ class Strategy(MethodStrategy, pl.strategies.DDPStrategy):
             self._attach(trainer, self.model)
 
     def _setup_model(self, model: torch.nn.Module) -> DataParallel:
+        if any(hasattr(parameter, "to_local") for parameter in model.parameters()):
+            raise ConfigError(
+                "a checkpoint would hold only the first shard of this model; use "
+                "starling.lightning.ModelParallelStrategy"
+            )
         return DataParallel(model, device_ids=self.determine_ddp_device_ids(), **self._ddp_kwargs)
 
     def pre_backward(self, closure_loss: torch.Tensor) -> None:
         pass  # DDPStrategy would prepare DDP's reducer here.
 
-    def _load_weights(self, path: str) -> None:
-        checkpoint = self.checkpoint_io.load_checkpoint(path, weights_only=False)
+    def _load_weights(self, path: str, weights_only: bool | None) -> None:
+        checkpoint = self.checkpoint_io.load_checkpoint(path, weights_only=weights_only)
         self.load_model_state_dict(checkpoint, self._connected_module.strict_loading)
 
     def save_checkpoint(
@@ -215,17 +220,18 @@ class ModelParallelStrategy(MethodStrategy, _ShardingStrategy):
         finally:
             self.optimizers = optimizers
 
-    def _load_weights(self, path: str) -> None:
-        self._load_without_optimizers(path, weights_only=False)
+    def _load_weights(self, path: str, weights_only: bool | None) -> None:
+        self._load_without_optimizers(path, weights_only=weights_only)
 
     def load_checkpoint(
-        self, checkpoint_path: "str | Path", *arguments: Any, **options: Any
+        self, checkpoint_path: "str | Path", weights_only: bool | None = None
     ) -> dict[str, Any]:
         if self.starling is None:
-            return self._load_without_optimizers(checkpoint_path, *arguments, **options)
+            return self._load_without_optimizers(checkpoint_path, weights_only=weights_only)
         with plain_optimizers(self.optimizers):
-            checkpoint = super().load_checkpoint(checkpoint_path, *arguments, **options)
-        self._shard_files(checkpoint_path).load()
+            checkpoint = super().load_checkpoint(checkpoint_path, weights_only=weights_only)
+        read = functools.partial(_worker_files.read_weights, weights_only=weights_only is not False)
+        self._shard_files(checkpoint_path).load(read)
         TrainingHandle(self.starling).after_checkpoint()
         return checkpoint
 

@@ -60,6 +60,7 @@ class FrameworkReport:
     """What a framework's adapter knows about its site."""
 
     properties: tuple[Property, ...] = ()
+    of_data: tuple[Property, ...] = ()  # A checkpoint does not record these.
     # The framework saves a model without these weights, and their files supply them when it is
     # loaded. The names are without those of wrappers.
     unsaved_weights: frozenset[str] = frozenset()

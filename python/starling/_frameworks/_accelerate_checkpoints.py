@@ -6,8 +6,6 @@ import inspect
 import os
 from typing import TYPE_CHECKING, Any
 
-import torch
-
 from starling import _worker_files
 from starling._frameworks._accelerator import averaged_for
 from starling._frameworks._shard_files import ShardFiles, plain_optimizers
@@ -20,18 +18,26 @@ if TYPE_CHECKING:
     from accelerate import Accelerator
 
 
-def _states_of_process_0(folder: str, count: int) -> list[dict[str, Any]]:
+def _reader(
+    input_dir: object = None, load_kwargs: dict[str, Any] | None = None, *_: object, **__: object
+) -> _worker_files.Reader:
+    """Takes the arguments of load_state(), and reads files as that call does."""
+    from accelerate.utils import load
+
+    return functools.partial(load, **{**(load_kwargs or {}), "map_location": "cpu"})
+
+
+def _states_of_process_0(folder: str, count: int, read: _worker_files.Reader) -> list[Any]:
     names = [f"optimizer_{i}.bin" if i else "optimizer.bin" for i in range(count)]
-    files = [os.path.join(folder, name) for name in names]
-    return [torch.load(file, map_location="cpu", weights_only=True) for file in files]
+    return [read(os.path.join(folder, name)) for name in names]
 
 
-def _load_worker_file(accelerator: "Accelerator", folder: str) -> None:
+def _load_worker_file(accelerator: "Accelerator", folder: str, read: _worker_files.Reader) -> None:
     file = _worker_files.in_folder(folder, accelerator.process_index)
-    states = _worker_files.read_worker_state(file)
+    states = _worker_files.read_worker_state(file, read)
     if states is None:
         return
-    rank0_states = _states_of_process_0(folder, len(accelerator._optimizers))
+    rank0_states = _states_of_process_0(folder, len(accelerator._optimizers), read)
     if has_outdated_record(rank0_states):  # A job without Starling has saved to this folder since.
         return
     worker_steps = _worker_files.steps_in(states)
@@ -40,7 +46,7 @@ def _load_worker_file(accelerator: "Accelerator", folder: str) -> None:
         _worker_files.restore_replica(file, states, rank0_states)
         states = rank0_states
     elif worker_steps != rank0_steps:
-        _worker_files.warn_of_steps(file, worker_steps, rank0_steps, "It is ignored")
+        _worker_files.warn_of_steps(file, worker_steps, rank0_steps)
         # Workers match their loads by counting them, so none may skip one.
         states = rank0_states
     for optimizer, state in zip(accelerator._optimizers, states, strict=True):
@@ -88,7 +94,7 @@ def checkpoint_each_worker(accelerator: "Accelerator", wrappers: list[DataParall
     @functools.wraps(original_load)
     def load_state(*arguments: Any, **options: Any) -> Any:
         result = original_load(*arguments, **options)
-        _load_worker_file(accelerator, loaded_folders.pop())
+        _load_worker_file(accelerator, loaded_folders.pop(), _reader(*arguments, **options))
         if accelerator._starling_site:
             accelerator._starling_site.after_load()
         return result
@@ -133,7 +139,7 @@ def checkpoint_each_shard(accelerator: "Accelerator", wrappers: list[DataParalle
     def load_state(*arguments: Any, **options: Any) -> Any:
         with plain_optimizers(accelerator._optimizers):
             result = original_load(*arguments, **options)
-        files().load()
+        files().load(_reader(*arguments, **options))
         for wrapper in wrappers:
             TrainingHandle(wrapper).after_checkpoint()
         return result

@@ -23,6 +23,8 @@ def _step_of(folder: pathlib.Path) -> int | None:
 
 
 def _why_unreadable(folder: pathlib.Path) -> str | None:
+    if any(folder.glob("starling_*.pending")):
+        return f"the last save to {folder} did not finish"
     for file in sorted(folder.iterdir()):
         if _NEEDED.fullmatch(file.name) and (why := _damaged_files.why_unreadable(file)):
             return why

@@ -62,15 +62,13 @@ def load(trainer: transformers.Trainer, optimizer: torch.optim.Optimizer, folder
     content = _read(folder, rank)
     if content is None:
         return False
-    state_file = os.path.join(folder, TRAINER_STATE)
-    if os.path.exists(state_file):
-        step = saved_step(folder)
-        worker_step = content.get("global_step", step)
-        if worker_step != step:
-            file = _worker_files.in_folder(folder, rank)
-            _worker_files.warn_of_steps(file, [worker_step], [step], "Prefer another checkpoint")
-    else:
-        _warnings.warn(f"{state_file} is missing, so the save may not have finished")
+    step = saved_step(folder)
+    worker_step = content.get("global_step", step)
+    if worker_step != step:
+        mismatch = _worker_files.describe_steps(
+            _worker_files.in_folder(folder, rank), [worker_step], [step]
+        )
+        raise ConfigError(f"{mismatch}. Resume from another checkpoint, or delete starling_*.pt")
     optimizer.load_state_dict(content["optimizer"])
     assert trainer.lr_scheduler is not None
     trainer.lr_scheduler.load_state_dict(content["scheduler"])

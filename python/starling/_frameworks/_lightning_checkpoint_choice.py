@@ -21,17 +21,21 @@ def _readable_checkpoint(path: str | Path) -> str | Path | None:
     return usable
 
 
-def skip_unreadable_checkpoint(trainer: Any) -> None:
-    """Applies to the trainer's next resume, unless the script has a file format of its own."""
-    strategy = trainer.strategy
-    connector = trainer._checkpoint_connector
+class CheckpointChoice:
+    """Lets the trainer's next resume skip an unreadable file, unless the format is the script's."""
 
-    def resume_start(path: str | Path | None = None, *arguments: Any, **options: Any) -> None:
-        del connector.resume_start
+    def __init__(self, trainer: Any) -> None:
+        self.weights_only: bool | None = None  # as given to fit(), which keeps it nowhere
+        self._strategy = trainer.strategy
+        self._connector = trainer._checkpoint_connector
+        self._connector.resume_start = self._resume_start
+
+    def _resume_start(self, path: str | Path | None = None, **options: Any) -> None:
+        del self._connector.resume_start
+        self.weights_only = options.get("weights_only")
+        strategy = self._strategy
         if path and type(strategy.checkpoint_io).__name__ == "TorchCheckpointIO":
             path = strategy.broadcast(
                 _readable_checkpoint(path) if strategy.is_global_zero else None
             )
-        connector.resume_start(path, *arguments, **options)
-
-    connector.resume_start = resume_start
+        self._connector.resume_start(path, **options)

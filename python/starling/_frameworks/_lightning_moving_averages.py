@@ -5,7 +5,7 @@ from typing import Any
 import torch
 import torch.distributed as dist
 
-from starling import _warnings
+from starling._errors import ConfigError
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
 
@@ -18,25 +18,21 @@ class MovingAverages:
     """
 
     def __init__(self, trainer: Any, model: DataParallel, is_site: bool) -> None:
-        self._handle = TrainingHandle(model)
         self._group = model.process_group
         self._device = model.device
         self._callbacks = [one for one in trainer.callbacks if hasattr(one, "_average_model")]
-        if self._handle.facts.workers_are_equal:
+        if TrainingHandle(model).facts.workers_are_equal:
             self._callbacks = []
         is_sharded = any(hasattr(parameter, "to_local") for parameter in model.parameters())
-        self.stay_local = bool(self._callbacks) and (is_site or is_sharded)
-        if self.stay_local and trainer.is_global_zero:
-            _warnings.warn(
-                f"{type(self._callbacks[0]).__name__} keeps a moving average of each worker's own "
-                "model, which is what validations and checkpoints then see. Starling averages it "
-                "only within one job and without FSDP2"
+        if self._callbacks and (is_site or is_sharded):
+            raise ConfigError(
+                f"{type(self._callbacks[0]).__name__} would give validations and checkpoints a "
+                "moving average of one worker's model, because Starling averages it only within "
+                "one job and without FSDP2. Leave it out, and average saved checkpoints instead"
             )
 
     def average(self) -> None:
         """All processes call it."""
-        if self.stay_local:
-            return
         for callback in self._callbacks:
             model = callback._average_model
             if isinstance(model, torch.nn.Module):

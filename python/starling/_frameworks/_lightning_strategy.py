@@ -2,6 +2,7 @@
 
 import abc
 import contextlib
+import pickle
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any, cast
 
@@ -9,8 +10,9 @@ import torch
 
 from starling import _loader_workers
 from starling._comm._script_collectives import warn_of_option
-from starling._frameworks._callback_edits import CallbackEdits
-from starling._frameworks._lightning_checkpoint_choice import skip_unreadable_checkpoint
+from starling._errors import ConfigError
+from starling._frameworks._callback_edits import EditGuard, FinalEdits
+from starling._frameworks._lightning_checkpoint_choice import CheckpointChoice
 from starling._frameworks._lightning_moving_averages import MovingAverages
 from starling._frameworks._lightning_package import pl
 from starling._frameworks._lightning_signals import DeferredSignalHandlers
@@ -28,6 +30,15 @@ def _detached(value: object) -> object:
     return value.detach() if isinstance(value, torch.Tensor) else value
 
 
+def _has_made_last_update(trainer: "Trainer") -> bool:
+    """estimated_stepping_batches would be too low with several optimizers."""
+    if 0 <= trainer.max_steps <= trainer.global_step:
+        return True
+    batches = trainer.fit_loop.epoch_loop.batch_progress.current.ready
+    is_last_batch = trainer.is_last_batch or batches >= trainer.num_training_batches
+    return is_last_batch and 0 < (trainer.max_epochs or 0) <= trainer.current_epoch + 1
+
+
 class MethodStrategy(pl.strategies.ParallelStrategy):
     """Averages for validation, checkpoints and the end, and handles signals and sites.
 
@@ -43,10 +54,11 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
         self._in_validation = contextlib.ExitStack()
         self._logged_step = 0
         self._in_fit = contextlib.ExitStack()
-        self._final_edits: CallbackEdits | None = None
+        self._edit_guard = EditGuard("a hook of a validation or a save", "on_train_batch_end")
+        self._final_edits: FinalEdits | None = None
 
     @abc.abstractmethod
-    def _load_weights(self, path: str) -> None:
+    def _load_weights(self, path: str, weights_only: bool | None) -> None:
         """Loads a checkpoint's model, and nothing else."""
 
     @property
@@ -62,7 +74,7 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
             trainer = self._connected_module.trainer
             if trainer.state.fn == "fit":
                 self._site_loop = LightningSiteLoop(trainer, self._site)
-                skip_unreadable_checkpoint(trainer)
+                self._checkpoint_choice = CheckpointChoice(trainer)
 
     def _attach(self, trainer: "Trainer", model: DataParallel) -> None:
         TrainingHandle(model).refuse_timed_intervals()
@@ -103,7 +115,10 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
             self._in_fit.callback(delattr, trainer, "save_checkpoint")
         trainer.save_checkpoint = save_checkpoint
         first = pl.callbacks.LambdaCallback(
-            on_train_batch_end=self._before_batch_end_hooks, on_train_end=self._before_final_hooks
+            on_train_batch_end=self._before_batch_end_hooks,
+            on_validation_start=self._before_validation_hooks,
+            on_validation_epoch_end=self._edit_guard.after_evaluation,
+            on_train_end=self._before_final_hooks,
         )
         trainer.callbacks.insert(0, first)
         self._in_fit.callback(trainer.callbacks.remove, first)
@@ -114,23 +129,21 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
         return dataloader
 
     def _averaged(self, evaluates: bool = False) -> contextlib.AbstractContextManager[object]:
-        if self._site_loop:
-            return self._site_loop.averaged(evaluates)
         if self.starling is None:  # Only fit() wraps the model.
             return contextlib.nullcontext()
-        trainer = self._connected_module.trainer
-        handle = TrainingHandle(self.starling)
-        # A stream without max_steps has -1 steps.
-        is_final = trainer.should_stop or (
-            handle.policies.evaluates_outer_model
-            and trainer.global_step > 0
-            and 0 <= trainer.estimated_stepping_batches <= trainer.global_step
-        )
-        return handle.average_of_step(evaluates, is_final)
+        if self._site_loop:
+            averaged = self._site_loop.averaged(evaluates)
+        else:
+            trainer = self._connected_module.trainer
+            is_final = trainer.should_stop or _has_made_last_update(trainer)
+            averaged = TrainingHandle(self.starling).average_of_step(evaluates, is_final)
+        return self._edit_guard.around(self.starling, averaged)
 
     def _before_batch_end_hooks(self, trainer: "Trainer", *_: object) -> None:
         if self._site and self._site.handle.is_idle_step:
             self._site.handle.fill_gradients()
+        if self.starling is not None and _has_made_last_update(trainer):
+            TrainingHandle(self.starling).end_with_average()
         self._log_metrics(trainer)
 
     def _log_metrics(self, trainer: "Trainer") -> None:
@@ -160,38 +173,34 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
             self._last_outputs = {name: _detached(value) for name, value in named.items()}
         return outputs
 
-    def on_validation_start(self) -> None:
+    def _before_validation_hooks(self, *_: object) -> None:
         self._in_validation.enter_context(self._averaged(evaluates=True))
-        if self.starling is not None:
-            self._moving_averages.average()
+        self._moving_averages.average()
 
     def on_validation_end(self) -> None:
         self._in_validation.close()
 
-    def _average_for_good(self) -> None:
-        assert self.starling is not None
-        if self._site_loop and self._site_loop.elastic_loop:
-            self._site_loop.finish(self._load_weights)
-        else:
-            self.starling.average()
+    def _load_best_weights(self, path: str) -> None:
+        try:
+            self._load_weights(path, self._checkpoint_choice.weights_only)
+        except pickle.UnpicklingError as error:
+            raise ConfigError(
+                f"{path} holds the run's best model, and more than weights. If you trust it, pass "
+                f"weights_only=False to fit(). {error}"
+            ) from error
 
     def _before_final_hooks(self, *_: object) -> None:
         assert self.starling is not None
-        if self._moving_averages.stay_local:
-            return  # The final average then combines them, once their callback has loaded them.
-        self._average_for_good()
+        if self._site_loop and self._site_loop.elastic_loop:
+            self._site_loop.finish(self._load_best_weights)
+        else:
+            self.starling.average()
         self._moving_averages.average()
-        self._final_edits = CallbackEdits(self.starling)
+        self._final_edits = FinalEdits(self.starling, is_site=self._site is not None)
 
     def on_train_end(self) -> None:
-        edits = self._final_edits
-        self._final_edits = None
-        if edits is None:
-            self._average_for_good()
-        elif self._site:
-            edits.warn_if_final()
-        else:
-            edits.average_if_final()
+        assert self._final_edits is not None
+        self._final_edits.reconcile()
 
     def teardown(self) -> None:
         self._in_validation.close()

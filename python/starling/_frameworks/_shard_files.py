@@ -61,11 +61,11 @@ class ShardFiles:
         os.makedirs(os.path.dirname(file), exist_ok=True)
         return _worker_files.replacing(file, content)
 
-    def _read(self) -> tuple[dict[str, Any] | None, bool]:
+    def _read(self, read: _worker_files.Reader) -> tuple[dict[str, Any] | None, bool]:
         """Returns the best file's content, and whether it is this process's own."""
         rank = dist.get_rank()
         for source in rank, rank % self._shards, 0:
-            content = _worker_files.read_worker_state(self._path_of(source))
+            content = _worker_files.read_worker_state(self._path_of(source), read)
             if isinstance(content, dict) and "shards" in content:
                 return content, source == rank and content["shards"] == self._shards
         return None, False
@@ -79,13 +79,15 @@ class ShardFiles:
         )
         return True
 
-    def load(self, load_plain: Callable[[], object] | None = None) -> bool:
+    def load(
+        self, read: _worker_files.Reader, load_plain: Callable[[], object] | None = None
+    ) -> bool:
         """Restores the method's state, and returns whether the checkpoint has one.
 
         `load_plain` loads the framework's optimizer files, unless the caller has done so. It may
         broadcast them, so it runs only if a process lacks its own moments.
         """
-        content, is_own = self._read()
+        content, is_own = self._read(read)
         is_stale = content is not None and is_own and self._is_of_other_model(content)
         has_moments = bool(content and is_own and content["has_moments"])
         answers = [(False, False)] * dist.get_world_size()

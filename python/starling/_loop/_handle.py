@@ -74,8 +74,9 @@ class TrainingHandle:
             )
 
     def has_lost_step(self) -> bool:
-        """Whether the script seems to resume from a checkpoint that holds no step."""
-        return self._trainings.has_lost_step()
+        """Whether the script seems to resume from a checkpoint without a step, outside steps()."""
+        is_in_steps = self._trainings.first.stepper.current_iteration is not None
+        return not is_in_steps and self._trainings.has_lost_step()
 
     @property
     def facts(self) -> Facts:
@@ -93,10 +94,6 @@ class TrainingHandle:
     @property
     def in_worker(self) -> RankInWorker:
         return self._trainings.in_worker
-
-    @property
-    def is_sharded(self) -> bool:
-        return self._trainings.base.session.parameters.sharded
 
     @property
     def inner_optimizer(self) -> torch.optim.Optimizer | None:
@@ -153,6 +150,11 @@ class TrainingHandle:
     def start_at(self, steps: int) -> None:
         """Starts the method from a checkpoint that holds nothing of it."""
         self._trainings.start_for_steps().start_at(steps)
+
+    def end_with_average(self) -> None:
+        """Follows the run's last update, as in steps(). All processes call it."""
+        for training in self._trainings.running():
+            training.end_with_average()
 
     def forget_average(self) -> None:
         """Makes average() exchange the weights again, which the script has changed since."""

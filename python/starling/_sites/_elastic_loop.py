@@ -48,6 +48,8 @@ class ElasticLoop:
         self._handle = site.handle
         self._handle.refuse_timed_intervals()
         site.require_equal(Term.SCHEDULE, (total, schedule))
+        if self._handle.facts.tunes_interval:
+            site.require_common_dataset()
         self._steps: Generator[int, None, None] | None = None
         if first_step >= total:
             self._handle.note_final_step(first_step)

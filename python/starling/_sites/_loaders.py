@@ -11,7 +11,7 @@ import torch
 import torch.distributed as dist
 from torch.utils import data
 
-from starling import _nested, _torch_internals, _warnings
+from starling import _nested, _torch_internals
 from starling._comm._terms import Property
 from starling._errors import ConfigError, RunError
 from starling._loop._site_handle import digest_of, timed_batches
@@ -24,6 +24,7 @@ _SAME_EXAMPLES = (
     "own_sampler=True if each site has its own data or its own order. Give a stream another "
     "shard or another seed at each site"
 )
+_FEWEST_TELLING_VALUES = 16  # Fewer, such as a label beside a text, may be equal by chance.
 
 
 class _SkippingBatchSampler:
@@ -115,7 +116,9 @@ def _report_first_example(site: Site, batch: object) -> None:
             "seed at each site"
         )
         name = "the first example of their streams"
-        site.report(Property(name, digest_of(rows)[:8], False, advice, should_differ=True))
+        is_certain = sum(row.numel() for row in rows) >= _FEWEST_TELLING_VALUES
+        digest = digest_of(rows)[:8]
+        site.report_data(Property(name, digest, is_certain, advice, should_differ=True))
 
 
 class SeekableBatches:
@@ -234,6 +237,7 @@ def for_trainer(
     batches.time_reads()
     if epoch_sampler is not None:
         site.report_split(epoch_sampler)
+        site.add_dataset(epoch_sampler.examples)
     if max_steps <= 0:
         site.warn_of_whole_epochs()
     requested = (site.steps_per_epoch or 0) * per_step
@@ -319,13 +323,13 @@ def weighing(loader: Any, site: Site, per_step: int) -> Any:
     return loader_proxy(loader, __iter__=lambda _: map(weigh, loader))
 
 
-def warn_of_same_examples(site: Site, loaders: Sequence[object], hint: str) -> None:
-    """Warns if none of `loaders`, one of which is trained on, gives each site its own examples."""
+def refuse_same_examples(site: Site, loaders: Sequence[object], hint: str) -> None:
+    """One of `loaders` is trained on, so one must give each site its own examples."""
     samplers = [getattr(loader, "batch_sampler", None) for loader in loaders]
     samplers += [getattr(sampler, "batch_sampler", None) for sampler in samplers]
     is_ours = any(isinstance(sampler, _SkippingBatchSampler | Sampler) for sampler in samplers)
-    if loaders and not (is_ours or site.own_sampler) and dist.get_rank() == 0:
-        _warnings.warn(_SAME_EXAMPLES.format(hint))
+    if loaders and not (is_ours or site.own_sampler):
+        raise ConfigError(_SAME_EXAMPLES.format(hint))
 
 
 def batch_size_of(loader: object) -> int:

@@ -9,7 +9,6 @@ from typing import TypeVar
 
 import numpy
 
-from starling import _warnings
 from starling._errors import ConfigError
 from starling._loop._site_handle import SiteHandle
 from starling._loop._training_mixin import TrainingMixin
@@ -182,9 +181,10 @@ class Sampler:
 
     def _from_this_step(self) -> Iterator[list[int]]:
         if self._handle.has_lost_step():
-            _warnings.warn(
-                "starling.Sampler begins at the first batch, because the loaded checkpoint holds "
-                "no step. To resume the order of the data, loop over steps(total, start=step)"
+            raise ConfigError(
+                "starling.Sampler would begin at the first batch, because the loaded checkpoint "
+                "holds no step. Draw the batches inside a loop over steps(total, start=step), "
+                "where a new run has start=0"
             )
         first_epoch, skip = divmod(
             self._handle.trained_steps * self._per_step, len(self._epoch_sampler)

@@ -26,7 +26,7 @@ class Site:
         own_sampler: bool,
         steps_per_epoch: int | None,
         equal_weights: bool,
-        idle_steps: bool,
+        idle_steps: bool | None,
         own_metrics: bool,
         split_epochs: object,
     ) -> None:
@@ -35,7 +35,7 @@ class Site:
         flags = {
             "own_sampler": own_sampler,
             "equal_weights": equal_weights,
-            "idle_steps": idle_steps,
+            "idle_steps": False if idle_steps is None else idle_steps,
             "own_metrics": own_metrics,
         }
         for name, flag in flags.items():
@@ -54,11 +54,14 @@ class Site:
         self.own_metrics = own_metrics
         self.steps_per_epoch = steps_per_epoch
         self._equal_weights = equal_weights
-        self._idle_steps = idle_steps
+        self._has_chosen_idling = idle_steps is not None
+        # Idle steps would leave out examples that no other site reads.
+        self._idle_steps = not (own_sampler or self.split) if idle_steps is None else idle_steps
+        self._dataset_lengths: list[int] = []
         self.examples_per_step = 0
         self._models: list[DataParallel] = []
         self._terms: dict[Term, object] = {}
-        self._report: dict[str, Any] = {"properties": ()}  # fields of a FrameworkReport
+        self._report: dict[str, Any] = {"properties": (), "of_data": ()}  # of a FrameworkReport
 
     @classmethod
     def from_options(cls, options: dict[str, Any], has_epochs: bool = False) -> "Site | None":
@@ -69,8 +72,6 @@ class Site:
         equal_weights = options.pop("equal_weights", False)
         idle_steps = options.pop("idle_steps", None)
         split_epochs = options.pop("split_epochs", None)
-        if idle_steps is None:  # Idle steps would leave out examples that no other site reads.
-            idle_steps = not own_sampler and (split_epochs is None or split_epochs is False)
         if options.get("site") is not None:
             return cls(
                 options["site"],
@@ -117,6 +118,25 @@ class Site:
     def report(self, one: Property) -> None:
         """Adds to the properties that sites compare when this one joins."""
         self._set_report(properties=(*self._report["properties"], one))
+
+    def report_data(self, one: Property) -> None:
+        """As `report`, for a property that a resume may change."""
+        self._set_report(of_data=(*self._report["of_data"], one))
+
+    def add_dataset(self, length: int) -> None:
+        self._dataset_lengths.append(length)
+
+    def require_common_dataset(self) -> None:
+        """Refuses sites whose data differs, if one would idle although its script has not asked."""
+        if self._has_chosen_idling or self.split:
+            return
+        lengths = " and ".join(map(str, self._dataset_lengths))
+        value = "its own" if self.own_sampler else f"{lengths} examples"
+        advice = (
+            "a slow site's idle steps would leave out examples that the others lack, so pass "
+            "own_sampler=True or idle_steps=False at each site"
+        )
+        self.report_data(Property("the training data", value, True, advice))
 
     def set_unsaved_weights(self, names: frozenset[str]) -> None:
         """Names the frozen weights that the framework's saved model needs and does not contain."""

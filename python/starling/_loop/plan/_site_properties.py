@@ -225,4 +225,5 @@ class SiteProperties:
         self._is_described = True
         report = self._framework_report
         split = sorted({report.epoch_split, *report.sampler_splits})  # A resume may change it.
-        return [*by_name.values(), of_setting("split_epochs", split, _SAME_SPLIT, is_required=True)]
+        of_split = of_setting("split_epochs", split, _SAME_SPLIT, is_required=True)
+        return [*by_name.values(), of_split, *report.of_data]
