@@ -167,7 +167,7 @@ TEST(FieldsTest, TheTableIsInOrderAndItsValuesParse) {
   EXPECT_LE(last, kFormatVersion);
 }
 
-TEST(FieldsTest, DescribeShowsEveryField) {
+TEST(FieldsTest, DescribeShowsEveryFieldThatIsNotHidden) {
   const auto described = [](const std::vector<std::string>& words) {
     testing::internal::CaptureStdout();
     EXPECT_EQ(LinkedCommands().at("describe").run(words, {}).value_or(-1), 0);
@@ -183,7 +183,9 @@ TEST(FieldsTest, DescribeShowsEveryField) {
       EXPECT_EQ(text.rfind(title), begin) << name << " is shown twice";
       const std::string section = text.substr(begin, text.find("\nconfig (", begin) - begin);
       for (int i = 0; i < type->field_count(); ++i) {
-        EXPECT_THAT(section, testing::ContainsRegex("\n  " + type->field(i)->name() + "[ \n]"));
+        const auto is_shown =
+            testing::Matches(testing::ContainsRegex("\n  " + type->field(i)->name() + "[ \n]"));
+        EXPECT_NE(is_shown(section), RulesOf(*type->field(i)).hidden()) << type->field(i)->name();
       }
     }
   };

@@ -59,6 +59,10 @@ def unpack(release):
     with tarfile.open(HERE / f"{release}.tar.xz") as archive:
         archive.extractall(scratch)
     os.chdir(os.path.join(scratch, release))
+    if release == "4f9cbba":  # The changelog's edits to the user's own files.
+        edit("methods.sweep", "label:", "name:")
+        for file, steps in ("local_sgd.textproto", 3), ("slowmo.textproto", 4):
+            edit(file, f"config {{ local_steps: {steps} }}", f"}} mixing {{ every_steps: {steps}")
     return read_json("cases.json")
 
 
@@ -171,7 +175,7 @@ class StoredTest(unittest.TestCase):
         self.check_result("b", case["resumed"]["."])
         # A new run of the same file has today's default, and is told so.
         result = self.call(*words, "--run_dir=new")
-        self.assertIn("where release 4f9cbba took 4 local steps", result.err)
+        self.assertIn("mixing.every_steps is usually", result.err)
         self.assertIn("every_steps: 1\n  gamma", Path("new/config.textproto").read_text())
 
     def test_a_correction_is_still_named_after_a_resume(self):
@@ -228,6 +232,8 @@ class StoredTest(unittest.TestCase):
                     self.assertEqual(list(Path("sweeps").glob(f"{name}-*")), [directory])
                     self.assertEqual([contents(run) for run in finished], before)
                     if compared is not None:
+                        self.assertEqual(len(comparisons(directory)), len(compared))
+                    if compared is not None and RELEASES[release] >= 5:  # They have today's labels.
                         self.assertEqual(comparisons(directory), compared)
                     table = (directory / "runs.csv").read_text()
                     if "trials" in case:
@@ -261,16 +267,6 @@ class StoredTest(unittest.TestCase):
         done = re.findall(r"^(\w{16}),done,", (runs.parent / "runs.csv").read_text(), re.M)
         self.assertEqual(len(set(done) - stored), len(stored))
         self.assertLess(stored, set(os.listdir(runs)))
-
-    def test_a_sweep_that_asks_for_format_3_gets_its_comparisons(self):
-        stored = comparisons(unpack("36e5f7e9")["sweeps"]["tasks"]["directory"])
-        self.assertEqual(stored[0][:2], ("complete, workers=4", "ring, workers=4"))
-        edit("tasks.sweep", 'name: "tasks"', '# format_version: 3\nname: "tasks"')
-        self.call("sweep", "--config=tasks.sweep", "--sweep_dir=new", "--set=seeds=1")
-        others = [("ring", 6), ("complete", 4), ("complete", 6)]
-        first = "topology=ring, workers=4"
-        wanted = [(f"topology={name}, workers={count}", first, None) for name, count in others]
-        self.assertEqual(comparisons("new"), wanted)
 
     def earlier_recipe(self):
         """Puts a file in the place of a recipe. Once it is removed, the recipe has changed."""
@@ -369,24 +365,14 @@ class StoredTest(unittest.TestCase):
                 self.assertRegex(result.err, r"\A.* has format version 999 .* a newer Starling\n\Z")
                 self.assertEqual(contents("."), before)
 
-    def test_local_steps_is_taken_in_assignments(self):
+    def test_a_removed_field_is_refused_in_new_work(self):
         unpack("4f9cbba")
-        train = ["train", "--config=local_sgd_default.textproto"]
-        result = self.call(*train, "--run_dir=old", "--set=algorithm.config.local_steps=5")
-        self.assertIn("local_steps is deprecated and read as mixing.every_steps", result.err)
-        result = self.call(
-            "verify",
-            train[1],
-            "--set=algorithm.config.local_steps=5",
-            "--set=compression.name=none",
-            "--set=topology.name=ring",
-        )
-        self.assertRegex(result.err, r"\Anote: compression is .*\nnote: \S+local_steps is .*\n\Z")
-        self.call(*train, "--run_dir=new", "--set=mixing.every_steps=5")
-        self.assertEqual(*(Path(run, "config.textproto").read_text() for run in ("old", "new")))
-        result = self.call("sweep", "--config=intervals.sweep", "--sweep_dir=fresh")
-        self.assertEqual(result.err.count("local_steps is deprecated"), 1)
-        self.assertEqual(len(os.listdir("fresh/runs")), 2)
+        train = ["train", "--config=local_sgd/config.textproto", "--run_dir=new"]
+        for words in (
+            [*train, "--set=algorithm.config.local_steps=5"],
+            ["sweep", "--config=intervals.sweep", "--sweep_dir=new"],
+        ):
+            self.assertIn('has no field "local_steps"', self.call(*words, code=2).err)
 
 
 if __name__ == "__main__":
