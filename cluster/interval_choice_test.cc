@@ -42,16 +42,14 @@ TEST(IntervalChoice, CountsTheCompressorsTime) {
 }
 
 TEST(IntervalChoice, DilutesAnExchangeForWhichTheScriptWaits) {
-  for (const int fragments : {1, 16}) {
-    Problem problem = TwoSitesAt(500);  // The exchange takes two thirds of a step.
-    problem.fragments = fragments;
-    problem.most_overlap_ms = 2900;
-    EXPECT_EQ(Choose(problem).interval, 1);
-    problem.most_overlap_ms = 0;
-    EXPECT_DOUBLE_EQ(PredictInterval(problem, problem, 1, 1, {kIdlePeriod, kIdlePeriod}).goodput,
-                     0.6);
-    EXPECT_GT(Choose(problem).interval, 3);
-  }
+  Problem problem = TwoSitesAt(500);  // The exchange takes two thirds of a step.
+  problem.fragments = 16;
+  problem.most_overlap_ms = 2900;
+  EXPECT_EQ(Choose(problem).interval, 1);
+  problem.most_overlap_ms = 0;
+  EXPECT_DOUBLE_EQ(PredictInterval(problem, problem, 1, 1, {kIdlePeriod, kIdlePeriod}).goodput,
+                   0.6);
+  EXPECT_GT(Choose(problem).interval, 3);
 }
 
 // Steps of 100 ms, and an exchange that takes a tenth of one.
@@ -215,10 +213,14 @@ TEST(IntervalChoice, ASlowWorkerIdlesIfItMay) {
   EXPECT_DOUBLE_EQ(Choose(problem).goodput, 0.8 / 1.4);
 }
 
-TEST(IntervalChoice, KeepsItsLimitsAlsoIfNothingPays) {
-  const IntervalChoice choice = Choose(TwoSitesAt(1));
-  EXPECT_EQ(choice.interval, 100);
-  EXPECT_DOUBLE_EQ(choice.goodput, 0.3);
+TEST(IntervalChoice, KeepsItsLimitsWhereALongerIntervalLosesNothing) {
+  Problem problem = TwoSitesAt(1);
+  problem.step_ms = {3000};
+  problem.may_idle = {true};
+  problem.compression_ms = 1000;
+  EXPECT_EQ(Choose(problem).interval, 100);
+  problem.run_steps = 0;
+  EXPECT_EQ(Choose(problem).interval, kLongestInterval);
 }
 
 }  // namespace

@@ -33,6 +33,7 @@ METHOD = {  # the recipe without compression
         },
     },
 }
+ADAM = {"name": "adam", "config": {"lr": 0.001}}
 
 
 def every(steps):
@@ -304,7 +305,7 @@ class LanesTest(unittest.TestCase):
                 wrapper = starling.DataParallel(model, method=METHOD, **options)
                 loop = apis.Loop(wrapper, adamw(model), wrapper)
             else:
-                own = starling.Optimizer(model, {**METHOD, "optimizer": "adam"}, **options)
+                own = starling.Optimizer(model, {**METHOD, "optimizer": ADAM}, **options)
                 loop = apis.Loop(model, own, own)
             train(*loop[:2], range(11))
             if resumes:
@@ -348,6 +349,24 @@ class AutoTest(unittest.TestCase):
             for part, state in zip(resumed[:2], states[step], strict=True):
                 part.load_state_dict(state)
             assert_same(train(*resumed[:2], range(step + 1, 30)), loop.model, 0)
+
+    @on(2)
+    def test_it_applies_the_outer_step_that_a_checkpoint_of_low_bandwidth_has_pending(self):
+        pretend(exchange_steps=0.5)
+        loop = apis.started("DataParallel", "low_bandwidth", set=every(4))
+        train(*loop[:2], range(8))
+        states = copy.deepcopy([part.state_dict() for part in loop[:2]])
+        with loop.api.averaged(exact=False):
+            outer_model = flat(loop.model)
+        self.assertFalse(flat(loop.model).allclose(outer_model))
+
+        resumed = self.auto(every(4) | {"algorithm.config.delay": 1})
+        with told("the method's rule has changed"):
+            for part, state in zip(resumed[:2], states, strict=True):
+                part.load_state_dict(state)
+            resumed.optimizer.param_groups[0]["lr"] = 0.0
+            train(*resumed[:2], range(8, 9))
+        assert_same(resumed.model, outer_model, 1e-12)
 
     @on(2)
     def test_the_constants_in_set_tune_its_recipe(self):

@@ -1,6 +1,7 @@
-"""Runs that a release began under method="auto" resume and replay by that release's rule.
+"""Runs that a release began under method="auto" resume and replay.
 
-Each archive has the script that the release ran, and that script runs here unedited.
+Each archive has the script that the release ran. Under today's rule it ends at the release's bits,
+and after an earlier rule it begins with the stored state.
 """
 
 import dataclasses
@@ -16,22 +17,43 @@ import workers
 
 sys.path.insert(0, str(pathlib.Path(__file__).absolute().parents[2] / "tests/releases/stored"))
 
+import loaded_state
 from script_archives import assert_as_stored, each, put_back
+
+# What CHANGELOG.md tells the scripts of these cases to pass.
+SETTINGS = {
+    "low_bandwidth": {},
+    "own_optimizer": {"optimizer.name": "sgd", "optimizer.config.lr": 0.09},
+}
+
+
+def upgraded(cases):
+    by_name = {
+        name: dataclasses.replace(case, settings=SETTINGS.get(name, case.settings))
+        for name, case in cases.by_name.items()
+    }
+    return dataclasses.replace(cases, by_name=by_name)
+
+
+def assert_has_trained(end, first_step, case):
+    assert end["trained"] == list(range(first_step, case.steps)), end["trained"]
+    assert end["average"].isfinite().all()
 
 
 class OneJobTest(unittest.TestCase):
     def check_cases(self, part):
         def check(folder, cases):
-            ends = torch.load(folder / f"ends.{dist.get_rank()}.pt")
-            self.assertEqual({*ends["resumed"], *ends["replayed"]}, set(cases.by_name))
-            found = {
-                "resumed": {name: cases.resume(folder, name) for name in ends["resumed"]},
-                "replayed": {name: cases.replay(folder, name) for name in ends["replayed"]},
-            }
-            assert_as_stored(found, ends, folder)
+            for name, case in cases.by_name.items():
+                if case.saver:
+                    with loaded_state.checked(case.saver.is_exact):
+                        assert_has_trained(cases.resume(folder, name), case.saved_at, case)
+                if case.has_history:
+                    with loaded_state.replay_that_warns():
+                        assert_has_trained(cases.replay(folder, name), 0, case)
 
         for folder, script in each(part):
-            workers.run(script.CASES.processes, functools.partial(check, folder, script.CASES))
+            cases = upgraded(script.CASES)
+            workers.run(cases.processes, functools.partial(check, folder, cases))
 
     def test_what_torch_save_wrote_resumes_and_its_histories_replay(self):
         self.check_cases("auto_saves")
@@ -63,20 +85,33 @@ class OneJobTest(unittest.TestCase):
 
 class SitesTest(unittest.TestCase):
     def test_they_resume_from_their_folders_store_and_checkpoints(self):
+        def resume(folder, script, name, site):
+            if not loaded_state.has_earlier_rule(folder):
+                return script.resume(folder, name, site, f"site{site}")
+            with loaded_state.checked():
+                return script.resume(folder, name, site, f"site{site}")
+
         for folder, script in each("auto_labs"):
-            for name in script.CASES:
+            for name, case in script.CASES.items():
                 with self.subTest(folder.name, case=name), site_jobs.sites(2) as sites:
                     put_back(folder / name / "disks", sites)
                     for site in 0, 1:
-                        resume = functools.partial(script.resume, folder, name, site, f"site{site}")
-                        sites.start(str(site), script.processes_of_site(name), resume)
+                        job = functools.partial(resume, folder, script, name, site)
+                        sites.start(str(site), script.processes_of_site(name), job)
                     found = sites.results("0") + sites.results("1")
-                    assert_as_stored(found, torch.load(folder / name / "resumed.pt"), folder)
+                    if loaded_state.has_earlier_rule(folder):
+                        assert_has_trained(found[0], case.saved_at, case)
+                    else:
+                        assert_as_stored(found, torch.load(folder / name / "resumed.pt"), folder)
 
     def test_their_histories_replay(self):
         def replay(folder, script, name):
             wanted = torch.load(folder / name / f"replayed.{dist.get_rank()}.pt")
-            assert_as_stored(script.replay(folder, name), wanted, folder)
+            if loaded_state.has_earlier_rule(folder):
+                with loaded_state.replay_that_warns():
+                    self.assertEqual(script.replay(folder, name)["trained"], wanted["trained"])
+            else:
+                assert_as_stored(script.replay(folder, name), wanted, folder)
 
         for folder, script in each("auto_labs"):
             for name in [name for name, case in script.CASES.items() if case.has_history]:

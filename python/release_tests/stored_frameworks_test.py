@@ -13,7 +13,8 @@ import workers
 
 sys.path.insert(0, str(pathlib.Path(__file__).absolute().parents[2] / "tests/releases/stored"))
 
-from script_archives import assert_as_stored, assert_near, each
+import loaded_state
+from script_archives import assert_near, each
 
 
 class StoredFrameworksTest(unittest.TestCase):
@@ -30,8 +31,8 @@ class StoredFrameworksTest(unittest.TestCase):
 
     def check_auto_resumes(self, part):
         def resume(folder, script, framework):
-            wanted = torch.load(folder / f"end.{framework}.{dist.get_rank()}.pt")
-            assert_as_stored(script.train(framework, folder, resumes=True), wanted, folder)
+            with loaded_state.checked():
+                script.train(framework, folder, resumes=True)
 
         for folder, script in each(part):
             for framework in script.FRAMEWORKS:

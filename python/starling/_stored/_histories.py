@@ -14,7 +14,8 @@ def marked(history: Mapping[str, object]) -> dict[str, object]:
 
 def unmarked(history: Mapping[str, object]) -> dict[str, object]:
     """Undoes `marked`, and warns of a history that an earlier rule has made."""
-    if history and history.get(_KEY) != _REVISION:
+    is_recorded = "change" in history or "choice" in history
+    if is_recorded and history.get(_KEY) != _REVISION:
         _warnings.warn(
             "the rule of methods/slow_link has changed since this history was recorded. The replay "
             "follows its members and its timetable, but does not repeat its bits"

@@ -12,6 +12,7 @@ filegroup(
 filegroup(
     name = "scripts",
     srcs = [
+        "loaded_state.py",
         "loops_test.py",
         "script_archives.py",
         "without_fsdp2.py",
