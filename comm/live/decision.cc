@@ -305,6 +305,7 @@ class Decision {
   }
 
   std::string RequiredDifferences(int site, int other) const {
+    if (site == other) return "";  // It would be equal in what should differ.
     const live::Report& own = *job_reports_.at(site).shards[0];
     const live::Report& of_other = *job_reports_.at(other).shards[0];
     std::vector<std::string> texts;

@@ -51,7 +51,7 @@ class Property(NamedTuple):
     value: str
     is_required: bool  # A difference refuses the site, and otherwise gives a warning.
     advice: str
-    should_differ: bool = False  # The warning is then about equal values.
+    should_differ: bool = False  # Equal values then count as the difference.
     parts: tuple[Part, ...] = ()
 
 
