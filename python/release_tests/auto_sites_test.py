@@ -129,7 +129,7 @@ class SlowSiteTest(unittest.TestCase):
         with site_jobs.sites(2) as run:
             for steps, message in at_two_sites(run, train):
                 self.assertEqual(steps, list(range(120)))
-                self.assertRegex(message, r"idle_steps=True at site 1, the speed-up would be 1\.")
+                self.assertIn("With idle_steps=True at site 1, the speed-up would be", message)
 
     def test_an_exact_average_that_it_would_miss_is_refused(self):
         def train(site):

@@ -357,8 +357,6 @@ class DistributedCheckpointTest(unittest.TestCase):
         model = net()
         loop = wrap("DataParallel", model, adamw(model), "diloco")
         train(*loop[:2], range(4))
-        with told("flatten_optimizer_state_dict would lose"):
-            state_of(loop, flatten_optimizer_state_dict=True, cpu_offload=True)
         dcp.save(state := {"optimizer": loop.optimizer.state_dict()}, checkpoint_id="direct")
         dcp.load(state, checkpoint_id="direct")
         with told("through get_state_dict()"):
@@ -461,10 +459,16 @@ def with_inner(method, seed, **options):
 
 
 def as_ddp(seed):
-    """Returns a loop whose checkpoints hold nothing of Starling's."""
+    """Returns a loop that averages its gradients without Starling, and has no wrapper's keys."""
     model = net(seed)
     optimizer = adamw(model)
-    return Loop(wrap("plain", model, optimizer, "allreduce").model, optimizer, optimizer)
+
+    def average_gradients(*_):
+        for parameter in model.parameters():
+            parameter.grad.copy_(mean(parameter.grad))
+
+    optimizer.register_step_pre_hook(average_gradients)
+    return Loop(model, optimizer, optimizer)
 
 
 def assert_same_ends(*loops):

@@ -9,8 +9,10 @@ import site_jobs
 import starling
 import torch
 import torch.distributed as dist
+import torch.distributed.checkpoint as dcp
 from apis import APIS, Centred, adamw, started, told, wrap
 from torch import nn
+from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
 from workers import assert_same, flat, loss, mean, net, on, train
 
 TOTAL = 7  # It is no multiple of an interval.
@@ -46,7 +48,8 @@ def wide_net():
 
 def under_auto():
     model = wide_net()
-    return wrap("DataParallel", model, adamw(model), "auto", set={"mixing.every_steps": 4})
+    timetable = {"mixing.every_steps": 4, "algorithm.config.delay": 1}
+    return wrap("DataParallel", model, adamw(model), "auto", set=timetable)
 
 
 class LastUpdateTest(unittest.TestCase):
@@ -126,11 +129,28 @@ class LastUpdateTest(unittest.TestCase):
     @on(2)
     def test_a_checkpoint_with_a_compressed_one_resumes_exactly(self):
         wanted = flat(train(*under_auto()[:2], range(2 * TOTAL)))
-        states = saved_in_last_iteration(under_auto())
-        resumed = under_auto()
-        for part, state in zip(resumed[:2], states, strict=True):
+        loop = under_auto()
+        states = saved_in_last_iteration(loop)
+        model, optimizer = get_state_dict(*loop[:2])
+        dcp.save({"model": model, "optimizer": optimizer}, checkpoint_id="end")
+        from_files, distributed = under_auto(), under_auto()
+        for part, state in zip(from_files[:2], states, strict=True):
             part.load_state_dict(state)
-        assert_same(train(*resumed[:2], range(TOTAL, 2 * TOTAL)), wanted, 0)
+        model, optimizer = get_state_dict(*distributed[:2])
+        dcp.load({"model": model, "optimizer": optimizer}, checkpoint_id="end")
+        set_state_dict(*distributed[:2], model_state_dict=model, optim_state_dict=optimizer)
+        for resumed in from_files, distributed:
+            assert_same(train(*resumed[:2], range(TOTAL, 2 * TOTAL)), wanted, 0)
+
+    @on(2)
+    def test_the_file_of_rank_0_keeps_the_result(self):
+        states = [saved_in_last_iteration(started("DataParallel", "diloco"))]
+        dist.broadcast_object_list(states)
+        resumed = started("DataParallel", "diloco")
+        for part, state in zip(resumed[:2], states[0], strict=True):
+            part.load_state_dict(state)
+        self.assertEqual(list(resumed.api.steps(TOTAL)), [])
+        assert_same(resumed.model, as_vector(states[0][0]))
 
     def test_sites_save_the_same_result(self):
         def site(folder):

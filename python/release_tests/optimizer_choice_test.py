@@ -3,6 +3,7 @@
 import copy
 import unittest
 
+import apis  # noqa: F401 (It finds `workers`.)
 import starling
 import torch
 from workers import assert_same, flat, groups, net, on, train

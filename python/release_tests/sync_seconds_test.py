@@ -105,7 +105,7 @@ class PaceTest(unittest.TestCase):
                     self.assertRaisesRegex(starling.RunError, r"\(step \+ 1\) % 6 == 0", call)
         history = {**SETTINGS, "faults": {"change": [{"worker": [0, 1]}]}}
         with self.assertRaisesRegex(starling.ConfigError, "cannot replay"):
-            starling.Optimizer(net(), "methods/diloco", set=history)
+            apis.started("Optimizer", "diloco", set=history)
         model = starling.DataParallel(net(), method="methods/diloco", set=SETTINGS)
         _optimizers = [torch.optim.SGD([parameter], 0.1) for parameter in model.parameters()]
         with self.assertRaisesRegex(starling.ConfigError, "one optimizer must train"):

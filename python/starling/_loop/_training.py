@@ -474,7 +474,7 @@ class Training:
             torch_state,
             final.own_model if final else self.averager.backup,
             at_top,
-            self._record_of_stages(),
+            self._record_of_stages() | (final.record() if final else {}),
         )
         self._last_record_id = id(_saved_state.in_first_group(state))
         return state

@@ -18,6 +18,7 @@ import torch.distributed as dist
 from starling import _nested
 from starling._comm import _node_group
 from starling._gpu._pieces import on_host
+from starling._loop.engine._final_average import FINAL_AVERAGE
 from starling._stored import _distributed
 
 if TYPE_CHECKING:
@@ -152,7 +153,7 @@ class _LoadTarget:
             if f"{_name(path)}.format" in self._stored:
                 for engine_path in self._paths_of_engines(path):
                     self._request_as_stored(engine_path)
-                    self._request_tokens(engine_path[:-1])
+                    self._request_optional(engine_path[:-1])
 
     def _paths_of_records(self) -> list[_Path]:
         """Leaves one place of a record that a framework has given to each parameter's name."""
@@ -298,13 +299,14 @@ class _LoadTarget:
             if not _has_stored_form(entries.get(key), self._stored[name]):
                 entries[key] = self._request(name, (*path, key))
 
-    def _request_tokens(self, part: _Path) -> None:
-        """A job that is about to load does not know yet whether its script counts tokens."""
-        path = (*part, TOKENS)
-        if _name(path) in self._stored:
-            self._value_at(part)[TOKENS] = self._request(_name(path), path)
-        else:
-            self._drop(path)
+    def _request_optional(self, part: _Path) -> None:
+        """Asks for what a worker has only at times, and a job that is about to load never has."""
+        for key in TOKENS, FINAL_AVERAGE:
+            path = (*part, key)
+            if _name(path) in self._stored:
+                self._value_at(part)[key] = self._request(_name(path), path)
+            else:
+                self._drop(path)
 
     def _request(self, name: str, path: _Path) -> torch.Tensor | None:
         """Returns the placeholder for a stored entry, which the caller puts at `path`."""

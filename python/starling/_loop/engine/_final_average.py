@@ -1,5 +1,6 @@
 """The average with which the last update of steps() ends, and the own model that it replaces."""
 
+import json
 from typing import NamedTuple
 
 import torch
@@ -8,6 +9,8 @@ from starling._gpu._pieces import on_host
 from starling._loop.engine._kept_average import checksums_of, restore_buffers
 from starling._loop.engine._stepper import Phase
 from starling._loop.model._parameters import Parameters
+
+FINAL_AVERAGE = "final_average"  # its checksums, in the record of a worker that holds it
 
 
 class LocalModelBackup(NamedTuple):
@@ -39,6 +42,10 @@ class FinalAverage:
     def is_held_by(self, parameters: Parameters) -> bool:
         """False once the script has loaded or edited weights, which then take precedence."""
         return parameters is self._parameters and checksums_of(parameters) == self._checksums
+
+    def record(self) -> dict[str, str]:
+        """Returns the entry by which a resume recognizes the average in the checkpoint's model."""
+        return {FINAL_AVERAGE: json.dumps(self._checksums)}
 
     def restore_own_model(self) -> None:
         self._parameters.assign(self.own_model.x)

@@ -1,6 +1,7 @@
 """Keeps the method's state right when a script resumes, loads weights or trains more parameters."""
 
 import contextlib
+import json
 import math
 from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Any
@@ -11,6 +12,7 @@ from starling import _warnings
 from starling._comm._communicator import Call
 from starling._errors import ConfigError, RunError
 from starling._gpu._pieces import on_host
+from starling._loop.engine._final_average import FINAL_AVERAGE
 from starling._loop.engine._model_sync import ModelSync
 from starling._loop.engine._stepper import Phase, Stepper
 from starling._loop.model._bytes import copy_changes
@@ -35,6 +37,8 @@ class LoadedWeights:
         self._checksums_of_workers = checksums_of_workers
         self._model_checksum: float | None = record.get("model_checksum")
         self.checksums = [checksum(part) for part in parameters.views_of(self._x)]
+        # The workers' mean would recognize neither a compressed average nor one among sites.
+        self._final_checksums = json.loads(record.get(FINAL_AVERAGE) or "null")
         # Under method="auto", a checkpoint's model may be the last outer model.
         self._outer_checksums: list[float] = []
         entries = record.get("engine", {})
@@ -56,11 +60,10 @@ class LoadedWeights:
         if is_known or self._checksums_of_workers is None:
             return True
         of_workers = self._checksums_of_workers()
-        # No mean recognizes a compressed average, or one among sites, but the record knows it.
+        # A checkpoint of one worker alone loses less by going on from the average.
         has_each_its_own = len({*map(tuple, of_workers)}) == len(of_workers)
-        if has_each_its_own and self._model_checksum is not None:
-            if not self.was_saved_with_other_model(checksums):
-                return True
+        if has_each_its_own and checksums == self._final_checksums:
+            return True
         for model_checksum, *worker_checksums in zip(checksums, *of_workers, strict=True):
             candidates = [*worker_checksums, sum(worker_checksums) / len(worker_checksums)]
             if not any(
