@@ -58,7 +58,9 @@ def train(method, with_inner, width):
     if with_inner:
         optimizer = starling.Optimizer(model, method, torch.optim.Adam(model.parameters()))
     else:
-        optimizer = starling.Optimizer(model, {**method, "optimizer": "adam"})
+        optimizer = starling.Optimizer(
+            model, method, set=workers.own_sgd(1e-3) | {"optimizer.name": "adam"}
+        )
     for _ in range(2):
         optimizer.zero_grad(set_to_none=True)
         model(torch.ones(1, width)).sum().backward()

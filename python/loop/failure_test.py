@@ -9,7 +9,7 @@ import starling
 import torch
 import torch.distributed as dist
 import workers
-from workers import net, on, train
+from workers import net, on, own_sgd, train
 
 
 class FailureTest(unittest.TestCase):
@@ -17,7 +17,9 @@ class FailureTest(unittest.TestCase):
         def work():
             model = net()
             timeout = 30 if how == signal.SIGKILL else 2
-            optimizer = starling.Optimizer(model, method, set={"mixing.timeout_seconds": timeout})
+            optimizer = starling.Optimizer(
+                model, method, set=own_sgd() | {"mixing.timeout_seconds": timeout}
+            )
             train(model, optimizer, range(3))
             dist.barrier()
             if dist.get_rank() == 2:
@@ -44,7 +46,9 @@ class FailureTest(unittest.TestCase):
     @on(2)
     def test_a_slow_peer_learns_that_it_was(self):
         model = net()
-        optimizer = starling.Optimizer(model, "methods/sgp", set={"mixing.timeout_seconds": 2})
+        optimizer = starling.Optimizer(
+            model, "methods/sgp", set=own_sgd() | {"mixing.timeout_seconds": 2}
+        )
         train(model, optimizer, range(2))
         if dist.get_rank() == 0:
             words = r"worker 0 has waited for 2 s \(mixing.timeout_seconds\): worker 1 is dead"

@@ -14,7 +14,7 @@ import torch.distributed as dist
 from torch import nn
 from torch.nn.parallel import DistributedDataParallel
 from torch.utils.checkpoint import checkpoint
-from workers import assert_same, flat, groups, loss, mean, net, on, train
+from workers import assert_same, flat, groups, loss, mean, net, on, own_sgd, train
 
 RING = {"algorithm": "gossip", "topology": "ring"}
 BUCKETS = {"train.bucket_mb": 1e-4}
@@ -138,7 +138,7 @@ class AllreduceTest(unittest.TestCase):
             nn.utils.clip_grad_norm_(wanted.parameters(), 0.5)
             sgd.step()
         clip = {"train.grad_clip_norm": 0.5, "train.grad_clip_per": "MEAN"}
-        train(model, starling.Optimizer(model, "methods/allreduce", set=clip))
+        train(model, starling.Optimizer(model, "methods/allreduce", set=own_sgd(0.3) | clip))
         assert_same(model, wanted, 1e-5)  # torch adds 1e-6 to the norm.
 
     @on(2)
@@ -186,6 +186,7 @@ class MethodsTest(unittest.TestCase):
                     model = Odd()
                     inner = torch.optim.Adam(model.parameters(), 0.01) if with_inner else None
                     overrides = {**BUCKETS, "algorithm.config.order": order}
+                    overrides |= {} if with_inner else own_sgd()
                     optimizer = starling.Optimizer(
                         model, RING, inner, set=overrides, in_backward=in_backward
                     )
@@ -235,7 +236,11 @@ class MethodsTest(unittest.TestCase):
                 sent = residual.sign() * residual.abs().mean()
                 residual -= sent
                 p.data -= 0.3 * mean(sent)
-        assert_same(train(model, starling.Optimizer(model, "methods/ef_sign_sgd")), wanted, 1e-5)
+        assert_same(
+            train(model, starling.Optimizer(model, "methods/ef_sign_sgd", set=own_sgd(0.3))),
+            wanted,
+            1e-5,
+        )
 
     @on(3)
     def test_parts_in_python(self):
@@ -256,9 +261,12 @@ class MethodsTest(unittest.TestCase):
         assert_same(train(model, optimizer, range(4, 9)), wanted)
 
         wanted, model = net(), net()
-        train(wanted, starling.Optimizer(wanted, "methods/allreduce"))
+        train(wanted, starling.Optimizer(wanted, "methods/allreduce", set=own_sgd()))
         exact = {"mixing.compressor": part("Exact()")}
-        assert_same(train(model, starling.Optimizer(model, "methods/allreduce", set=exact)), wanted)
+        assert_same(
+            train(model, starling.Optimizer(model, "methods/allreduce", set=own_sgd() | exact)),
+            wanted,
+        )
 
     @on(2)
     def test_channels_last_and_assigned_data_are_kept(self):
@@ -273,7 +281,7 @@ class MethodsTest(unittest.TestCase):
 
         wanted, model = make(), make()
         by_hand(wanted, torch.optim.SGD(wanted.parameters(), 0.1), compute=compute)
-        optimizer = starling.Optimizer(model, RING)
+        optimizer = starling.Optimizer(model, RING, set=own_sgd())
         for step in range(9):
             optimizer.zero_grad()
             compute(model, step).backward()
@@ -327,7 +335,7 @@ class BetweenStepsTest(unittest.TestCase):
             torch.manual_seed(0)
             model = nn.Sequential(nn.Linear(5, 3), nn.BatchNorm1d(3)).double()
             model.register_buffer("mask", torch.tensor([torch.finfo(torch.float32).min, 0.1]))
-            return model, starling.Optimizer(model, RING)
+            return model, starling.Optimizer(model, RING, set=own_sgd())
 
         wanted, (model, optimizer) = train(*make()), make()
         mask = model.mask.clone()
@@ -356,7 +364,7 @@ class BetweenStepsTest(unittest.TestCase):
     @on(2)
     def test_a_forward_pass_starts_the_exchange_unless_it_evaluates(self):
         model = net()
-        optimizer = starling.Optimizer(model, {**RING, "topology": "complete"})
+        optimizer = starling.Optimizer(model, {**RING, "topology": "complete"}, set=own_sgd())
         train(model, optimizer, range(2))
         sent = optimizer.bytes_sent
         loss(copy.deepcopy(model), 0)
@@ -421,8 +429,8 @@ class BetweenStepsTest(unittest.TestCase):
 
         model = net()
         before = settings()
-        first = starling.Optimizer(model, "methods/allreduce")
-        optimizer = starling.Optimizer(model, {**RING, "optimizer": "adam"})
+        first = starling.Optimizer(model, "methods/allreduce", set=own_sgd())
+        optimizer = starling.Optimizer(model, RING, set=own_sgd(1e-3) | {"optimizer.name": "adam"})
         with self.assertRaisesRegex(starling.RunError, "is closed"):
             first.step()
         train(model, optimizer)
@@ -470,7 +478,7 @@ class RefusalTest(unittest.TestCase):
         model = net()
         for method, overrides, words in cases:
             with self.assertRaisesRegex(starling.ConfigError, words):
-                starling.Optimizer(model, method, set=overrides)
+                starling.Optimizer(model, method, set=own_sgd() | overrides)
         self.assertEqual(model._forward_pre_hooks, {})
 
     @on(2)
@@ -501,7 +509,8 @@ class RefusalTest(unittest.TestCase):
         ]
         for arguments, options, words in cases:
             with self.assertRaisesRegex(starling.ConfigError, words):
-                starling.Optimizer(*arguments, **options)
+                chosen = {} if len(arguments) > 2 else {"set": own_sgd()}
+                starling.Optimizer(*arguments, **chosen, **options)
 
     @on(2)
     def test_of_later_changes_which_can_be_taken_back(self):
@@ -536,7 +545,9 @@ class RefusalTest(unittest.TestCase):
     def test_of_misuse_of_in_backward(self):
         for no_sync, words in (True, "to clip or scale"), (False, "no_sync"):
             model = net()
-            optimizer = starling.Optimizer(model, RING, params=groups(model), in_backward=True)
+            optimizer = starling.Optimizer(
+                model, RING, params=groups(model), set=own_sgd(), in_backward=True
+            )
             with self.assertRaisesRegex(starling.RunError, words):
                 full_loop(
                     model, optimizer, optimizer.no_sync if no_sync else contextlib.nullcontext
@@ -546,15 +557,15 @@ class RefusalTest(unittest.TestCase):
     @on(2)
     def test_of_other_states(self):
         wanted, model, states = net(), net(), [None, None]
-        train(wanted, starling.Optimizer(wanted, "methods/diloco"))
-        optimizer = starling.Optimizer(model, "methods/diloco")
+        train(wanted, starling.Optimizer(wanted, "methods/diloco", set=own_sgd()))
+        optimizer = starling.Optimizer(model, "methods/diloco", set=own_sgd())
         train(model, optimizer, range(4))
         dist.all_gather_object(states, saved(optimizer))
-        other = {"set": {"mixing.every_steps": 5}}
+        other = {"set": own_sgd() | {"mixing.every_steps": 5}}
         cases = [
             (states[1 - dist.get_rank()], "each process saves and loads its own"),
             (saved(starling.Optimizer(net(), "methods/diloco", **other)), "every_steps was 5"),
-            (saved(starling.Optimizer(Odd(), "methods/diloco")), "another model"),
+            (saved(starling.Optimizer(Odd(), "methods/diloco", set=own_sgd())), "another model"),
             (torch.optim.SGD(model.parameters(), 1).state_dict(), "not the state_dict"),
             ({"starling": {"format": 1}}, "damaged"),
         ]
@@ -563,7 +574,7 @@ class RefusalTest(unittest.TestCase):
                 optimizer.load_state_dict(state)
         assert_same(train(model, optimizer, range(4, 9)), wanted, 0)
 
-        optimizer = starling.Optimizer(model, "methods/diloco")
+        optimizer = starling.Optimizer(model, "methods/diloco", set=own_sgd())
         if dist.get_rank() == 0:
             optimizer.load_state_dict(states[0])
         with self.assertRaisesRegex(starling.RunError, "worker 1 starts at step 0 and worker 0 at"):

@@ -18,7 +18,7 @@ import torch.distributed as dist
 from starling import _installation
 from starling._comm import _timeline
 from starling._loop.profiling import _link_rates, _profile
-from workers import assert_same, net, on, train
+from workers import assert_same, net, on, own_sgd, train
 
 from tools import quick_start
 
@@ -139,7 +139,7 @@ class ProfileTest(unittest.TestCase):
     @on(1)
     def test_one_worker_writes_no_cluster(self):
         model = net()
-        optimizer = starling.Optimizer(model, "methods/allreduce")
+        optimizer = starling.Optimizer(model, "methods/allreduce", set=own_sgd())
         optimizer.profile("out", steps=1, methods={"mine": {"algorithm": "local_sgd"}})
         train(model, optimizer, range(4))
         self.assertEqual(sorted(os.listdir("out")), ["model.textproto", "timeline.json"])

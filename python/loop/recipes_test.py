@@ -32,6 +32,13 @@ def arm(name):
     return {"name": name, "set": sets}
 
 
+def choice_of_script(name):
+    """Returns what a script must name of the recipe's optimizer: the rate, and plain SGD."""
+    line = re.search("^optimizer.*", (RECIPES / f"{name}.textproto").read_text(), re.MULTILINE)[0]
+    rate = float(re.search(r"lr: ([\d.]+)", line)[1])
+    return workers.own_sgd(rate) if '"sgd"' in line else {"optimizer.config.lr": rate}
+
+
 def by_the_program(names, folder):
     file = recipes_net.__file__
     data = {"file": file, "train": "data", "validation": "data", "test": "data"}
@@ -66,7 +73,7 @@ class RecipesTest(unittest.TestCase):
             self.assertEqual(run.status, "done", name)
             model = recipes_net.net()
             overrides = {"workers_per_node": 2, "train.bucket_mb": 5e-4}  # two buckets
-            overrides |= OVERRIDES.get(name, {})
+            overrides |= OVERRIDES.get(name, {}) | choice_of_script(name)
             optimizer = starling.Optimizer(
                 model, "methods/" + name, set=overrides, deterministic=True
             )

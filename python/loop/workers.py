@@ -111,6 +111,11 @@ def on(count: int) -> Callable[[Callable[[Any], None]], Callable[[Any], None]]:
     return decorate
 
 
+def own_sgd(lr: float = 0.1) -> dict[str, Any]:
+    """Returns the set= of a script that has no torch optimizer."""
+    return {"optimizer.name": "sgd", "optimizer.config.lr": lr}
+
+
 def net(seed: int = 0, dtype: torch.dtype = torch.float64) -> nn.Module:
     torch.manual_seed(seed)
     model = nn.Sequential(nn.Linear(5, 13), nn.LayerNorm(13), nn.Tanh(), nn.Linear(13, 3))

@@ -63,7 +63,8 @@ def _in_data_parallel(module: _Module, options: dict[str, Any]) -> None:
 
 
 def _in_optimizer(module: _Module, options: dict[str, Any]) -> None:
-    optimizer = starling.Optimizer(module, **options)
+    settings = {"optimizer.config.lr": 0.01, **options["set"]}
+    optimizer = starling.Optimizer(module, **options | {"set": settings})
     _loop(optimizer, module, optimizer, torch.Tensor.backward)
 
 

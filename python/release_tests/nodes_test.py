@@ -11,7 +11,7 @@ import torch.distributed as dist
 from starling._comm import _nodes
 from starling._comm._nodes import ProcessLocation
 from torch.nn.parallel import DistributedDataParallel
-from workers import assert_same, flat, mean, net, on, train
+from workers import assert_same, flat, mean, net, on, own_sgd, train
 
 ALTERNATING = {"topology.name": "alternating_exp_ring"}
 
@@ -102,7 +102,7 @@ class GroupTest(unittest.TestCase):
         with self.assertRaisesRegex(starling.ConfigError, r"starling.node_group\(\)"):
             starling.Optimizer(net(), "methods/slowmo", group="node")
         model = DistributedDataParallel(net(), process_group=starling.node_group())
-        settings = {"topology.name": "ring"}
+        settings = own_sgd() | {"topology.name": "ring"}
         train(model, starling.Optimizer(model, "methods/qg_dsgdm", group="node", set=settings))
         first = dist.get_rank() // 2 * 2
         assert_same(model, mean(flat(model), [first]), 0)

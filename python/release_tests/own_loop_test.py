@@ -31,7 +31,7 @@ from optimizer_test import (  # noqa: F401
     RefusalTest,
     mix_on_ring,
 )
-from workers import assert_same, flat, groups, loss, mean, net, on, run, train
+from workers import assert_same, flat, groups, loss, mean, net, on, own_sgd, run, train
 
 
 def scaled(model, optimizer, spoil):
@@ -71,12 +71,16 @@ class Torch2Test(unittest.TestCase):
     @on(2)
     def test_a_compiled_model(self):
         wanted = net()
-        train(wanted, starling.Optimizer(wanted, RING))
+        train(wanted, starling.Optimizer(wanted, RING, set=own_sgd()))
         for outside in False, True:
             model = net()
             compiled = torch.compile(model, backend="aot_eager", fullgraph=outside)
             assert_same(
-                train(compiled, starling.Optimizer(compiled if outside else model, RING)), wanted
+                train(
+                    compiled,
+                    starling.Optimizer(compiled if outside else model, RING, set=own_sgd()),
+                ),
+                wanted,
             )
 
     @on(2)
@@ -89,8 +93,8 @@ class Torch2Test(unittest.TestCase):
                 return x
 
         wanted, model = net(), Checkpointed(*net())
-        plain = starling.Optimizer(wanted, "methods/allreduce", set=BUCKETS)
-        optimizer = starling.Optimizer(model, "methods/allreduce", set=BUCKETS)
+        plain = starling.Optimizer(wanted, "methods/allreduce", set=own_sgd() | BUCKETS)
+        optimizer = starling.Optimizer(model, "methods/allreduce", set=own_sgd() | BUCKETS)
         assert_same(train(model, optimizer), train(wanted, plain), 0)
         self.assertEqual(optimizer.bytes_sent, plain.bytes_sent)
 
@@ -206,14 +210,18 @@ class Fsdp2Test(unittest.TestCase):
         model, mesh = self.sharded(0)
         for name in "powersgd muloco consensus_control".split():
             with self.assertRaisesRegex(starling.ConfigError, "needs whole matrices"):
-                starling.Optimizer(model, "methods/" + name, group=mesh)
+                optimizer = {"optimizer.name": "muon" if name == "muloco" else "sgd"}
+                starling.Optimizer(model, "methods/" + name, set=own_sgd() | optimizer, group=mesh)
         with self.assertRaisesRegex(starling.ConfigError, "give group="):
-            starling.Optimizer(model, "methods/diloco")
+            starling.Optimizer(model, "methods/diloco", set=own_sgd())
         across = [dist.new_group([0, 2]), dist.new_group([1, 3])][dist.get_rank() % 2]
         with self.assertRaisesRegex(starling.ConfigError, "is sharded over the ranks"):
-            starling.Optimizer(model, "methods/diloco", group=across)
+            starling.Optimizer(model, "methods/diloco", set=own_sgd(), group=across)
         steps(
-            model, starling.Optimizer(model, "methods/streaming_diloco", group=mesh), [0], range(9)
+            model,
+            starling.Optimizer(model, "methods/streaming_diloco", set=own_sgd(), group=mesh),
+            [0],
+            range(9),
         )
 
 

@@ -15,7 +15,7 @@ from framework_site_cases import FRAMEWORKS, PROCESSES, at_both, in_each
 from site_jobs import sites
 from starling._sites._epoch_split import EpochSplit
 from starling._sites._sampler import EpochBatchSampler
-from workers import net, on, train
+from workers import net, on, own_sgd, train
 
 EXAMPLES = 36
 BY_EPOCH = {
@@ -78,7 +78,7 @@ class SamplerTest(unittest.TestCase):
 
     @on(2)
     def test_bad_shares_are_refused(self):
-        run = starling.Optimizer(net(), "methods/diloco")
+        run = starling.Optimizer(net(), "methods/diloco", set=own_sgd())
         for shares in 2, "11", [], [1, 0], [1.5, 1], [True, True], [3, 5], [1], [1, 1, 1]:
             with self.assertRaisesRegex(starling.ConfigError, "split_epochs"):
                 starling.Sampler(run, range(9), 2, split_epochs=shares)
@@ -87,7 +87,9 @@ class SamplerTest(unittest.TestCase):
     def test_an_unequal_site_is_refused_and_the_other_is_told_of_its_absence(self):
         def job(site, options):
             model = net()
-            optimizer = starling.Optimizer(model, "methods/diloco", site=options["site"])
+            optimizer = starling.Optimizer(
+                model, "methods/diloco", set=own_sgd(), site=options["site"]
+            )
             batches = iter(starling.Sampler(optimizer, range(99), 2 + site, split_epochs=True))
             refused = self.assertRaisesRegex(starling.Error, r"as in split_epochs=\[64, 32\]")
             with refused if site else told("while site 1 is away"):
@@ -99,7 +101,9 @@ class SamplerTest(unittest.TestCase):
     def test_sites_compare_each_of_their_samplers(self):
         def job(site, options):
             model = net()
-            optimizer = starling.Optimizer(model, "methods/diloco", site=options["site"])
+            optimizer = starling.Optimizer(
+                model, "methods/diloco", set=own_sgd(), site=options["site"]
+            )
             for examples in 99 + site, 9:
                 starling.Sampler(optimizer, range(examples), 2, split_epochs=True)
             refused = self.assertRaisesRegex(starling.Error, "100 examples")
@@ -133,7 +137,9 @@ class SamplerTest(unittest.TestCase):
     def test_a_loop_of_whole_epochs_without_it_is_told_once(self):
         def job(_, options):
             model = net()
-            optimizer = starling.Optimizer(model, "methods/diloco", **options)
+            optimizer = starling.Optimizer(
+                model, "methods/diloco", **options | {"set": own_sgd() | options["set"]}
+            )
             counts = []
             for total, chosen in (7, {}), (9, {"split_epochs": False}), (12, {}):
                 batches = iter(starling.Sampler(optimizer, range(6), 2, **chosen))

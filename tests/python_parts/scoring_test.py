@@ -153,7 +153,9 @@ class LoggingTest(unittest.TestCase):
             "gloo", init_method="file://" + os.path.abspath("group"), rank=0, world_size=1
         )
         net = scoring.net()
-        optimizer = starling.Optimizer(net, {"algorithm": scoring.Logging(), "topology": "ring"})
+        sgd = {"name": "sgd", "config": {"lr": 0.1}}
+        method = {"algorithm": scoring.Logging(), "topology": "ring", "optimizer": sgd}
+        optimizer = starling.Optimizer(net, method)
         self.assertEqual(optimizer.logged, {})
         for _ in range(2):
             optimizer.zero_grad()

@@ -107,13 +107,14 @@ class SeeingTest(unittest.TestCase):
         torch.distributed.init_process_group(
             "gloo", init_method="file://" + os.path.abspath("group"), rank=0, world_size=1
         )
+        sgd = {"optimizer.name": "sgd", "optimizer.config.lr": 0.1}
         for method, message in (
             ({"algorithm": seeing.Sam(0.1)}, "second gradient needs another pass"),
             ({"algorithm": seeing.Counts()}, "w.examples is unknown"),
             ({"algorithm": "allreduce", **CONDITIONS}, "conditions is not supported"),
         ):
             with self.assertRaisesRegex(starling.ConfigError, message):
-                starling.Optimizer(seeing.net(), method)
+                starling.Optimizer(seeing.net(), method, set=sgd)
 
 
 if __name__ == "__main__":
