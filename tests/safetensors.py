@@ -4,8 +4,8 @@ import json
 import math
 import struct
 
-# Type: (bytes, how the struct module names it; None: it has no name for it).
-_TYPES = {"F64": (8, "d"), "F32": (4, "f"), "F16": (2, "e"), "BF16": (2, None), "I64": (8, "q"),
+# Type: (bytes, how the struct module names it). It has no name for BF16, which is read as bits.
+_TYPES = {"F64": (8, "d"), "F32": (4, "f"), "F16": (2, "e"), "BF16": (2, "H"), "I64": (8, "q"),
           "I32": (4, "i"), "U8": (1, "B")}
 
 
@@ -25,7 +25,7 @@ def read(path):
         count = math.prod(entry["shape"])
         assert begin == end and after - begin == count * size, name
         assert (8 + length + begin) % size == 0, name + " is not aligned"
-        numbers = struct.unpack("<%d%s" % (count, code), data[begin:after]) if code else None
+        numbers = struct.unpack("<%d%s" % (count, code), data[begin:after])
         tensors[name] = (entry["dtype"], entry["shape"], numbers)
         end = after
     assert end == len(data)

@@ -61,6 +61,17 @@ class OneJobTest(unittest.TestCase):
     def test_distributed_checkpoints_resume_and_their_histories_replay(self):
         self.check_cases("auto_distributed")
 
+    def test_a_distributed_checkpoint_of_low_bandwidth_resumes_with_its_state(self):
+        def check(folder, script):
+            with loaded_state.checked():
+                states = script.resume(folder)
+            self.assertEqual(list(states), list(range(script.SAVED_AT, script.STEPS)))
+            saved = torch.load(folder / f"state.{dist.get_rank()}.pt")
+            torch.testing.assert_close(states[script.SAVED_AT], saved, rtol=0, atol=0)
+
+        for folder, script in each("auto_checkpoint"):
+            workers.run(script.PROCESSES, functools.partial(check, folder, script))
+
     def test_four_processes_on_two_nodes_resume_and_replay(self):
         self.check_cases("auto_nodes")
 

@@ -25,7 +25,10 @@ driver_test(
     name = "stored_test",
     size = "large",
     data = [":archives"],
-    deps = ["//tools:test_sample"],
+    deps = [
+        "//tests:safetensors",
+        "//tools:test_sample",
+    ],
 )
 
 # Makes namespaces, so no sandbox.

@@ -278,6 +278,7 @@ mixing { timeout_seconds: 8 } checkpoint { every_steps: 10 keep: 1 }"""
 AUTO_JOB = ["auto_job", "auto_savers", "auto_task"]
 # The modules that a part's script imports, besides small_task.
 MODULES_OF = {
+    "auto_checkpoint": ["auto_savers"],
     "auto_saves": ["auto_one_job", *AUTO_JOB],
     "auto_distributed": ["auto_one_job", *AUTO_JOB],
     "auto_nodes": ["auto_one_job", *AUTO_JOB],

@@ -21,6 +21,7 @@ RELEASES = {
     "lanes": ["d77703c9"],
     "frameworks": ["d77703c9"],
     "auto_sites": ["49ad9885"],
+    "auto_checkpoint": ["49ad9885"],
     "adapter_sites": ["49ad9885", "8211d3ee"],
     "fsdp2": ["49ad9885"],
     "auto_saves": ["8211d3ee"],

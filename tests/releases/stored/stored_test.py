@@ -9,7 +9,7 @@ import tarfile
 import unittest
 from pathlib import Path
 
-from tests import starling
+from tests import safetensors, starling
 from tools.test_sample import pairwise
 
 HERE = Path(__file__).absolute().parent
@@ -35,8 +35,18 @@ CORRECTED = {
     ("4f9cbba", "micro_batches"): "train.micro_batches no longer changes",
     ("4f9cbba", "stopped"): "model paced rounds its training loss",
 }
+# The runs and sweeps of overlapped_diloco's revision 1.
+OF_EARLIER_RULE = {
+    ("8211d3ee", "fragments"),
+    ("8211d3ee", "slow_link"),
+    ("8211d3ee", "slow_link_adamw"),
+    ("8211d3ee", "half_slow_link"),
+    ("53c977d4", "slow_link_v1"),
+}
+RULE_HAS_CHANGED = "the rule of overlapped_diloco has changed"
+CORRECTED |= dict.fromkeys(OF_EARLIER_RULE, RULE_HAS_CHANGED)
 # Those of them whose parameters change too.
-RETRAINED = {("4f9cbba", "micro_batches")}
+RETRAINED = {("4f9cbba", "micro_batches"), *OF_EARLIER_RULE}
 
 
 def read_json(path):
@@ -63,6 +73,8 @@ def unpack(release):
         edit("methods.sweep", "label:", "name:")
         for file, steps in ("local_sgd.textproto", 3), ("slowmo.textproto", 4):
             edit(file, f"config {{ local_steps: {steps} }}", f"}} mixing {{ every_steps: {steps}")
+    if release == "53c977d4":
+        edit("fragments.textproto", "revision: 2 ", "")
     return read_json("cases.json")
 
 
@@ -166,6 +178,28 @@ class StoredTest(unittest.TestCase):
                         if (release, name) not in RETRAINED:
                             self.check_result(f"{run}/{arm}", expected)
 
+    def test_a_run_of_an_earlier_rule_resumes_with_its_state_and_says_so_once(self):
+        for release, name, _ in self.each("runs"):
+            if (release, name) not in OF_EARLIER_RULE:
+                continue
+            with self.subTest(release=release, run=name):
+                run = os.path.join(starling.scratch(), "run")
+                words = ["train", f"--config={name}/config.textproto", f"--run_dir={run}", CPU]
+                # No step remains, so it saves what it has loaded.
+                result = self.call(*words, f"--resume={name}", case=name)
+                self.assertEqual(result.err.count(RULE_HAS_CHANGED), 1)
+                files = list(Path(name).glob("checkpoints/step_000010/worker_*"))
+                self.assertEqual(len(files), 4)
+                for file in files:
+                    stored, _ = safetensors.read(str(file))
+                    loaded, _ = safetensors.read(str(run / file.relative_to(name)))
+                    self.assertLess(stored.keys(), loaded.keys())
+                    for key in stored:
+                        if not key.startswith("totals/"):
+                            self.assertEqual(loaded[key], stored[key], key)
+                result = self.call(*words, "--resume", "--set=train.max_steps=24", case=name)
+                self.assertNotIn(RULE_HAS_CHANGED, result.err)
+
     def test_a_run_keeps_its_defaults_through_several_resumes(self):
         name = "local_sgd_default"
         case = unpack("4f9cbba")["runs"][name]
@@ -247,7 +281,8 @@ class StoredTest(unittest.TestCase):
                     runs = [directory / "runs" / run for run in ids]
                     runs.sort(key=lambda run: read_json(run / "summary.json")["eval_loss"])
                     for run, result in zip(runs, expected, strict=True):
-                        self.check_result(run, result)
+                        if (release, name) not in OF_EARLIER_RULE:
+                            self.check_result(run, result)
 
     def test_a_new_sweep_has_the_run_ids_since_09275f9(self):
         for release, name, case in self.each("sweeps"):
