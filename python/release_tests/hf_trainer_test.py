@@ -339,6 +339,26 @@ class TrainerTest(unittest.TestCase):
             assert_same(GPT2LMHeadModel.from_pretrained("a/checkpoint-8"), made.model, 0)
 
     @on(2)
+    def test_an_optimizer_that_moves_the_weights_to_evaluate_finds_them_as_it_left_them(self):
+        class Moves(torch.optim.SGD):
+            sign = 1
+
+            def train(self, sign=1):
+                self.param_groups[0]["params"][0].data.mul_(sign * self.sign)
+                self.sign = sign
+
+            def eval(self):
+                self.train(-1)
+
+        def result(kind):
+            settings = {"eval_strategy": "steps", "eval_steps": 4}
+            options = {"optimizer_cls_and_kwargs": (kind, {"lr": 0.1}), "method": "methods/diloco"}
+            made = trained(starling.hf.Trainer, kind.__name__, settings, **options)
+            return flat(made.model).abs()
+
+        assert_same(result(Moves), result(torch.optim.SGD), 0)
+
+    @on(2)
     def test_an_edit_that_would_be_lost_is_refused_and_any_other_stays(self):
         def halve(*_, model, **__):
             model.lm_head.weight.data *= 0.5

@@ -471,6 +471,10 @@ class Trainer(transformers.Trainer):
         evaluates = call != "save_model"
         if self.starling is None:
             return contextlib.nullcontext()
+        # A schedule-free optimizer moves the weights in eval(), which the Trainer would call only
+        # inside the average, and moves them back in the next step.
+        if evaluates and callable(getattr(self.optimizer, "eval", None)):
+            self.optimizer.eval()
         if self._site_loop:
             averaged = self._site_loop.averaged(evaluates)
         else:
