@@ -66,7 +66,7 @@ def documented(tree: rules.Tree) -> list[str]:
     for label in sorted(visible.keys() - listed.keys()):
         if not label.startswith(LINKED_BY_MACROS):
             problems.append(f"{PAGE}:1: {label} is public; list it, or narrow its visibility")
-    return problems
+    return problems + vanished(tree)
 
 
 def _reached_by_templates(tree: rules.Tree) -> set[str]:
