@@ -58,19 +58,19 @@ absl::StatusOr<std::string> ReadConfigText(const std::string& path) {
 
 absl::Status ParseText(absl::string_view text, absl::string_view file,
                        google::protobuf::Message* message, TextLocations* locations) {
-  const auto keep = [](TextValue*) { return absl::OkStatus(); };
+  const auto keep = [](TextValue*) {};
   return ParseEditedText(text, file, keep, message, locations);
 }
 
 absl::Status ParseEditedText(absl::string_view text, absl::string_view file,
-                             const std::function<absl::Status(TextValue* root)>& edit,
+                             const std::function<void(TextValue* root)>& edit,
                              google::protobuf::Message* message, TextLocations* locations) {
   message->Clear();
   if (locations != nullptr) locations->Record("", std::string(file));
   TextValue root;
   TextProblem syntax_problem;
   if (!ParseTextTree(text, &root, &syntax_problem)) return Mistakes({syntax_problem}, file);
-  RETURN_IF_ERROR(edit(&root));
+  edit(&root);
   TextBuilder builder([&](const std::string& path, TextPosition position) {
     if (locations != nullptr) locations->Record(path, PositionPrefix(file, position));
   });

@@ -30,9 +30,9 @@ struct TextValue;  // text_tree.h
 absl::Status ParseText(absl::string_view text, absl::string_view file,
                        google::protobuf::Message* message, TextLocations* locations = nullptr);
 
-// The same, but `edit` may first change the tree of the text, or refuse it.
+// The same, but `edit` may first change the tree of the text.
 absl::Status ParseEditedText(absl::string_view text, absl::string_view file,
-                             const std::function<absl::Status(TextValue* root)>& edit,
+                             const std::function<void(TextValue* root)>& edit,
                              google::protobuf::Message* message, TextLocations* locations);
 
 // Reads and parses a file. NOT_FOUND or PERMISSION_DENIED name the path and the reason.

@@ -94,7 +94,7 @@ absl::Status Parse(absl::string_view text, const std::string& origin, const Meth
   TextValue kept;
   TextProblem syntax;
   if (!ParseTextTree(text, &root, &syntax)) return ParseText(text, origin, &method->config);
-  RETURN_IF_ERROR(RewriteRemovedFields(format, &root));
+  RewriteRemovedFields(format, &root);
   const bool whole_run = !request.text.has_value();
   const auto place = [&](TextPosition at) {
     return whole_run ? absl::StrCat(origin, ":", at.line, ":", at.column) : origin;

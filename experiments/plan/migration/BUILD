@@ -42,7 +42,6 @@ starling_library(
     deps = [
         ":format_version",
         "//core:plugin_table",
-        "//core:status",
         "//core/config:problem",
         "//core/config:text",
         "//core/config:text_tree",

@@ -16,7 +16,6 @@
 #include "absl/strings/strip.h"
 #include "core/config/text.h"
 #include "core/plugin_table.h"
-#include "core/status.h"
 #include "experiments/plan/migration/format_version.h"
 #include "google/protobuf/descriptor.h"
 
@@ -169,50 +168,44 @@ bool VariesAlgorithm(const TextValue& block) {
 
 // Another algorithm would inherit mixing.every_steps, but did not inherit local_steps. So each arm
 // assigns that first, and RewriteAssignments finds out where it lasts.
-absl::Status HandLocalStepsToArms(const std::string& local_steps, TextValue* root) {
-  const std::vector<TextValue*> arms = ArmsInTree(root);
-  if (arms.empty()) {
-    return absl::InvalidArgumentError(
-        "the base has algorithm.config.local_steps, and an axis replaces its algorithm; write the "
-        "algorithms as arms, and set mixing.every_steps in those that make local steps");
+void HandLocalStepsToArms(const std::string& local_steps, TextValue* root) {
+  if (ArmsInTree(root).empty()) {
+    PrependTreeField(root, "arm");
+    PrependTreeField(TreeChild(root, "arm"), "name", "'base'");
   }
-  for (TextValue* arm : arms) {
+  for (TextValue* arm : ArmsInTree(root)) {
     PrependTreeField(arm, "set", absl::StrCat("'algorithm.config.local_steps=", local_steps, "'"));
   }
-  return absl::OkStatus();
 }
 
 }  // namespace
 
-absl::Status RewriteRemovedFields(int format, TextValue* root) {
-  if (format == kFormatVersion) return absl::OkStatus();
+void RewriteRemovedFields(int format, TextValue* root) {
+  if (format == kFormatVersion) return;
   TextValue* base = TreeChild(root, "base");
   TextValue* experiment = base == nullptr ? root : base;
   RenameLabelsOfArms(root);
   const std::string local_steps = StripExperiment(format, experiment);
-  if (local_steps.empty()) return absl::OkStatus();
-  if (VariesAlgorithm(*root)) return HandLocalStepsToArms(local_steps, root);
+  if (local_steps.empty()) return;
+  if (VariesAlgorithm(*root)) {
+    HandLocalStepsToArms(local_steps, root);
+    return;
+  }
   if (TreeChild(experiment, "mixing") == nullptr) PrependTreeField(experiment, "mixing");
   TextValue* mixing = TreeChild(experiment, "mixing");
   EraseTreeFields(mixing, [](absl::string_view name) { return name == "every_steps"; });
   PrependTreeField(mixing, "every_steps", AsEverySteps(local_steps));
-  return absl::OkStatus();
 }
 
 absl::Status ParseInFormat(int format, absl::string_view text, absl::string_view file,
                            google::protobuf::Message* message, TextLocations* locations) {
-  const auto rewrite = [&](TextValue* root) {
-    return WithContext(RewriteRemovedFields(format, root), file);
-  };
+  const auto rewrite = [&](TextValue* root) { RewriteRemovedFields(format, root); };
   return ParseEditedText(text, file, rewrite, message, locations);
 }
 
 absl::Status ParseWithoutRemovedFields(absl::string_view text, absl::string_view file,
                                        Experiment* config) {
-  const auto strip = [](TextValue* root) {
-    StripExperiment(/*format=*/1, root);
-    return absl::OkStatus();
-  };
+  const auto strip = [](TextValue* root) { StripExperiment(/*format=*/1, root); };
   return ParseEditedText(text, file, strip, config, /*locations=*/nullptr);
 }
 
@@ -252,6 +245,10 @@ std::vector<std::string> RewriteAssignments(int format, const Experiment& base,
   }
   if (!local_steps.empty()) rewritten.push_back("mixing.every_steps=" + AsEverySteps(local_steps));
   return rewritten;
+}
+
+absl::string_view SuccessorOfPath(absl::string_view path) {
+  return path == "algorithm.config.local_steps" ? "mixing.every_steps" : "";
 }
 
 bool IsRemovedFromAnAlgorithm(absl::string_view name) {

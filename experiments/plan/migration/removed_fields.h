@@ -17,9 +17,8 @@
 
 namespace starling {
 
-// Rewrites the tree of an experiment or a sweep of `format`. Returns INVALID_ARGUMENT if today's
-// fields cannot say the same.
-absl::Status RewriteRemovedFields(int format, TextValue* root);
+// Rewrites the tree of an experiment or a sweep of `format`.
+void RewriteRemovedFields(int format, TextValue* root);
 
 // ParseText after RewriteRemovedFields.
 absl::Status ParseInFormat(int format, absl::string_view text, absl::string_view file,
@@ -32,6 +31,9 @@ absl::Status ParseWithoutRemovedFields(absl::string_view text, absl::string_view
 // Returns assignments that do to `base` what those of an arm or a sweep did in `format`.
 std::vector<std::string> RewriteAssignments(int format, const Experiment& base,
                                             const std::vector<std::string>& assignments);
+
+// Returns the path that holds what a stored axis over the removed `path` assigns, or "".
+absl::string_view SuccessorOfPath(absl::string_view path);
 
 // Returns whether some algorithm has lost a field called `name`.
 bool IsRemovedFromAnAlgorithm(absl::string_view name);

@@ -66,12 +66,6 @@ TEST_F(UpgradeTest, WithNeitherFieldTheFormatDecides) {
   EXPECT_EQ(Interval(2, "algorithm { name: 'slowmo' }"), 0);
 }
 
-TEST_F(UpgradeTest, AnAxisOverTheAlgorithmOfABaseWithLocalStepsIsRefused) {
-  const std::string sweep = absl::StrCat("base { ", kSeven, " } axis { path: 'algorithm.name' }");
-  EXPECT_THAT(std::string(ParseInFormat(6, sweep, "f", &config_).message()),
-              HasSubstr("f: the base has algorithm.config.local_steps, and an axis replaces"));
-}
-
 TEST_F(UpgradeTest, LabelsAreNamesAndCompressionIsDropped) {
   CHECK_OK(ParseInFormat(1, "compression { per: TENSOR } arm { label: 'a' }", "f", &config_));
   EXPECT_EQ(config_.arm(0).name(), "a");

@@ -116,6 +116,7 @@ starling_library(
         "//core/config:fields",
         "//core/config:resolve",
         "//core/python:part_arguments",
+        "//experiments/plan/migration:removed_fields",
         "//third_party/protobuf",
     ],
 )

@@ -15,6 +15,7 @@
 #include "core/config/resolve.h"
 #include "core/plugin_table.h"
 #include "core/python/part_arguments.h"
+#include "experiments/plan/migration/removed_fields.h"
 #include "google/protobuf/text_format.h"
 #include "google/protobuf/wrappers.pb.h"
 
@@ -82,7 +83,9 @@ FieldValue ReadField(const Message& config, absl::string_view path) {
       rules.plugin_kind(), plugin.name().empty() ? rules.default_() : plugin.name());
   if (info == nullptr) return {};
   const auto unpacked = UnpackedConfig(*info, plugin);
-  return unpacked.ok() ? ReadField(**unpacked, rest) : FieldValue{};
+  FieldValue value = unpacked.ok() ? ReadField(**unpacked, rest) : FieldValue{};
+  const absl::string_view successor = SuccessorOfPath(path);
+  return value.field == nullptr && !successor.empty() ? ReadField(config, successor) : value;
 }
 
 absl::StatusOr<const FieldDescriptor*> FieldOfRange(const Message& config, absl::string_view path,
