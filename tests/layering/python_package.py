@@ -46,6 +46,7 @@ OF_OTHERS = {"__reduce_ex__", "no_sync", "optimizer", "require_backward_grad_syn
 OF_OTHERS |= {"backward", "args", "timeout"}  # of an Accelerator, an exception and a barrier
 OF_OTHERS |= {"epoch", "run", "should_stop", "training_step"}  # of the frameworks' trainers
 OF_OTHERS |= {"save_checkpoint"}  # of Lightning's Trainer
+OF_OTHERS |= {"on_evaluate"}  # of the Hugging Face Trainer's callbacks
 OF_OTHERS |= {"log"}  # of an Accelerator
 OF_OTHERS |= {"param_groups", "__getattr__", "owner"}  # of an optimizer, a module and a C array
 EMPTY_ITERABLES = {"()", "[]", "{}", "''", "set()", "range(0)"}

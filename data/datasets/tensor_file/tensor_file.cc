@@ -125,8 +125,8 @@ absl::Status TensorFile::Load(const TensorFileConfig& config) {
     const std::string found =
         absl::StrCat(store_.totals_row(), ": this row has the totals of the others");
     if (!config.totals_as_example()) {
-      return absl::InvalidArgumentError(
-          absl::StrCat(found, "; remove it, or move it up if it is an example"));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "dataset \"tensor_file\": ", found, "; remove it, or move it up if it is an example"));
     }
     spec_.notes.push_back(absl::StrCat(found, ", but this run reads it as an example"));
   }

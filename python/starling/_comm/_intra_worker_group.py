@@ -8,6 +8,7 @@ import pickle
 import sys
 from typing import Any, TypeVar
 
+import numpy
 import torch
 import torch.distributed as dist
 
@@ -28,14 +29,19 @@ _HOST = torch.device("cpu")
 _SLOT_BYTES = 4096  # A value that fits is gathered in one collective, together with its size.
 _HEADER_BYTES = 8
 # A script may give its counts as NumPy's scalars.
-_PLAIN_GLOBALS = {("builtins", "range"), ("numpy", "dtype"), ("numpy.core.multiarray", "scalar")}
+_NUMPY_SCALAR = numpy.float64().__reduce__()[0]
+_PLAIN_GLOBALS = {
+    ("builtins", "range"),
+    ("numpy", "dtype"),
+    (_NUMPY_SCALAR.__module__, "scalar"),
+}
 
 
 class _RecordUnpickler(pickle.Unpickler):
     """Makes only plain values, and the package's own named tuples, dataclasses and errors."""
 
     def find_class(self, module: str, name: str) -> Any:
-        if (module.replace("._core.", ".core."), name) in _PLAIN_GLOBALS:
+        if (module, name) in _PLAIN_GLOBALS:
             return super().find_class(module, name)
         if module.startswith("starling."):
             kind = getattr(sys.modules.get(module), "__dict__", {}).get(name)

@@ -116,7 +116,7 @@ class Training:
         self.is_running = False
         self.waits_at_close = True  # for the other processes; False after a crash
         self.step_source = StepSource.UNKNOWN
-        self.is_in_last_iteration = False  # of steps()
+        self._is_in_last_iteration = False  # of steps()
         self._last_record_id = 0
         _saved_state.prepare_distributed_saves()
         self._use_session(session)
@@ -351,14 +351,17 @@ class Training:
         if self._drift_check and self._collective_check:
             self._drift_check.after_step()
             self._collective_check.after_step(self.stepper.steps)
-        if self.is_in_last_iteration:
+        if self._is_in_last_iteration:
             self.end_with_average()
 
     def skip_step(self) -> None:
         self.averager.keep_final()
         self.mode.skip()
-        if self.is_in_last_iteration:
+        if self._is_in_last_iteration:
             self.end_with_average()
+
+    def set_last_iteration(self, is_last: bool) -> None:
+        self._is_in_last_iteration = is_last
 
     def end_with_average(self) -> None:
         with torch.no_grad():

@@ -126,7 +126,7 @@ class Trainings:
 
     def _set_last_iteration(self, is_last: bool) -> None:
         for training in self._running:
-            training.is_in_last_iteration = is_last
+            training.set_last_iteration(is_last)
 
     def set_framework_report(self, report: FrameworkReport) -> None:
         self.framework_report = report
