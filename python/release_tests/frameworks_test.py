@@ -22,6 +22,7 @@ from apis import METHODS, adamw, started, told
 from fsspec.implementations.dirfs import DirFileSystem
 from lightning.pytorch.plugins.environments import SLURMEnvironment
 from lightning.pytorch.utilities.exceptions import SIGTERMException
+from torch.distributed.fsdp import fully_shard
 from workers import assert_same, flat, loss, mean, net, on, train
 
 
@@ -249,6 +250,15 @@ class LightningTest(unittest.TestCase):
         self.assertEqual(set(model.spreads), {0.0})
         assert_same(Lit.load_from_checkpoint("auto/epoch=1.ckpt", seed=1), model)
         assert_same(self.fitted("auto", "auto/epoch=0.ckpt"), model, 0)
+
+    @on(2)
+    def test_a_sharded_model_is_refused(self):
+        class Sharded(Lit):
+            def configure_model(self):
+                fully_shard(self.net)
+
+        with self.assertRaisesRegex(starling.ConfigError, "use .*ModelParallelStrategy"):
+            trainer("diloco").fit(Sharded(0), range(4))
 
     @on(2)
     def test_logging_with_sync_dist_in_every_step_is_named(self):

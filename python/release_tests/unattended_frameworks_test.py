@@ -16,6 +16,7 @@ from fake_times import pretend
 from framework_jobs import EVALUATES, Job, Model, as_under_torchrun
 from framework_site_cases import TRAINERS, at_both, in_each
 from site_jobs import sites
+from starling._frameworks._hf_checkpoint_choice import CheckpointChoice
 from starling._loop.engine._session import Session
 from workers import assert_same, flat, mean, net, on, train
 
@@ -139,6 +140,15 @@ class CheckpointTest(unittest.TestCase):
                 assert_same(healthy[0], damaged[0], 0)
                 self.assertIn(f"{file} cannot be read", " ".join(damaged[1]))
                 self.assertEqual(os.path.getsize(f"disk1/{kept}"), 100)
+
+    @on(1)
+    def test_one_whose_last_save_did_not_finish_is_skipped(self):
+        for step in 3, 6:
+            os.mkdir(f"checkpoint-{step}")
+            Path(f"checkpoint-{step}/trainer_state.json").write_text("{}")
+        Path("checkpoint-6/starling_1.pt.pending").touch()
+        with apis.told("checkpoint-6 did not finish"):
+            self.assertEqual(CheckpointChoice("checkpoint-6").usable, "checkpoint-3")
 
 
 if __name__ == "__main__":
