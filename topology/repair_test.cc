@@ -138,9 +138,6 @@ TEST(Repair, KeepsWhatEveryRegisteredTopologyClaims) {
           const std::vector<double> found = DenseWeights(among[t]);
           for (size_t i = 0; i < expected.size(); ++i) EXPECT_NEAR(found[i], expected[i], 1e-12);
           compared += !expected.empty();
-          if (facts.symmetric && workers <= 8) {
-            EXPECT_GE(SmallestEigenvalue(among[t]), SmallestEigenvalue(before) - 1e-12);
-          }
         }
       }
     }

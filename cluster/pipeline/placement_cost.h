@@ -73,7 +73,6 @@ class PlacementCosts {
   Replicas Cheapest(const StageGroups& groups) const;
 
   const WorkerLinks& links() const { return links_; }
-  double stage_gb() const { return stage_gb_; }
   double activation_gb() const { return activation_gb_; }
 
  private:

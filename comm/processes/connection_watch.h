@@ -31,7 +31,6 @@ class ConnectionWatch {
   // `descriptor` is not owned. There is no news of one that is no TCP socket.
   explicit ConnectionWatch(int descriptor = -1) : descriptor_(descriptor) {}
 
-  int descriptor() const { return descriptor_; }
   News Look();
 
  private:

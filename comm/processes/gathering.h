@@ -3,9 +3,7 @@
 #ifndef COMM_PROCESSES_GATHERING_H_
 #define COMM_PROCESSES_GATHERING_H_
 
-#include <cstdint>
 #include <memory>
-#include <string>
 #include <vector>
 
 #include "absl/time/time.h"
@@ -16,8 +14,6 @@ namespace starling {
 
 struct Gathering {
   std::vector<int> workers;  // sorted; the first one leads, process k of `channel` runs workers[k]
-  int64_t step = 0;          // they go on from the checkpoint after so many steps, 0: from scratch
-  std::string text;          // what the lead tells everybody: the run's config
   std::unique_ptr<ControlChannel> channel;  // connects them, and is not started yet
 
   // How long the others may take to come to the channel. Workers that have just been gathered need

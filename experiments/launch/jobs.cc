@@ -201,8 +201,6 @@ absl::StatusOr<Job> Vary(const Job& base, const std::vector<std::string>& assign
   return job;
 }
 
-absl::Status MakeReady(Job* job) { return ResolveAndPlan(nullptr, job); }
-
 absl::Status PlanJob(Job* job, std::shared_ptr<const Dataset> dataset) {
   RETURN_IF_ERROR(AttachPlan(job, std::move(dataset)));
   return VerifyJob(job);

@@ -49,19 +49,18 @@ absl::StatusOr<Job> LoadBase(const ConfigOptions& options, const BuiltInConfig& 
 std::vector<Problem> CheckArms(const google::protobuf::RepeatedPtrField<Arm>& arms);
 
 // Returns a run whose config is that of `base` without its arms, changed by each of the
-// `assignments` ("path=value"). MakeReady must complete it before it can start. An error names the
-// assignment that is wrong.
+// `assignments` ("path=value"). It needs a plan before it can start. An error names the assignment
+// that is wrong.
 absl::StatusOr<Job> Vary(const Job& base, const std::vector<std::string>& assignments);
 
-// Resolves the config of `job`, makes its plan and verifies that. Returns INVALID_ARGUMENT with all
-// problems of the config, each with the place that it comes from.
-absl::Status MakeReady(Job* job);
-
-// MakeReady in two parts. The second makes the dry runs, which only a job that will train needs.
+// Resolves the config of `job` and makes its plan. Returns INVALID_ARGUMENT with all problems of
+// the config, each with the place that it comes from.
 absl::Status PlanWithoutVerifying(Job* job);
+
+// Makes the dry runs of a plan, which only a job that will train needs.
 absl::Status VerifyJob(Job* job);
 
-// The second half of MakeReady, for a job whose config is resolved. `dataset` is as in MakePlan.
+// Makes and verifies the plan of a job whose config is resolved. `dataset` is as in MakePlan.
 absl::Status PlanJob(Job* job, std::shared_ptr<const Dataset> dataset = nullptr);
 
 // Takes the place of PlanJob (private_data.h). It may leave a plan without a `dataset`, which the

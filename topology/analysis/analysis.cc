@@ -262,17 +262,6 @@ int64_t PushSumRounds(absl::Span<const MixingRound> rounds) {
   return 0;
 }
 
-double SmallestEigenvalue(const MixingRound& round) {
-  CHECK(IsSymmetric(round));
-  const int n = round.workers();
-  if (!round.groups().empty()) return round.groups().size() < static_cast<size_t>(n) ? 0 : 1;
-  // I - W has no negative eigenvalues, so its largest eigenvalue is its largest singular value.
-  std::vector<double> rest = DenseWeights(round);
-  for (double& weight : rest) weight = -weight;
-  for (size_t i = 0; i < rest.size(); i += n + 1) rest[i] += 1;
-  return 1 - SingularValue(std::move(rest), n, 1);
-}
-
 int64_t ExactAfter(absl::Span<const MixingRound> rounds) {
   CHECK(!rounds.empty());
   const int n = rounds[0].workers();

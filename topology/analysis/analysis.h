@@ -66,11 +66,6 @@ double SecondSingularValue(std::vector<double> matrix, int n);
 inline constexpr int64_t kMostPushRounds = 1000;
 int64_t PushSumRounds(absl::Span<const MixingRound> rounds);
 
-// Returns the smallest eigenvalue of a symmetric W whose rows sum to one. For block averaging it is
-// exactly 0 (or 1 if every worker is alone), otherwise it is accurate to about 1e-15. CHECK-fails
-// if W is not symmetric.
-double SmallestEigenvalue(const MixingRound& round);
-
 // Returns the smallest k such that the first k of `rounds` multiply to exactly J (all entries 1/n),
 // or 0 if there is none.
 //

@@ -80,10 +80,6 @@ std::optional<Fraction> Fraction::PlusProduct(const Fraction& a, const Fraction&
   return sum;
 }
 
-double Fraction::value() const {
-  return static_cast<double>(numerator_) / static_cast<double>(denominator_);
-}
-
 std::string Fraction::ToString() const {
   CHECK(numerator_ <= INT64_MAX && denominator_ <= INT64_MAX);
   const int64_t numerator = static_cast<int64_t>(numerator_);

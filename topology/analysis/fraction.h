@@ -34,7 +34,6 @@ class Fraction {
   }
 
   bool is_zero() const { return numerator_ == 0; }
-  double value() const;
 
   // Returns "2/3", "0" or "1". The terms must fit into 64 bits.
   std::string ToString() const;

@@ -33,7 +33,6 @@ TEST(Fraction, AddsProducts) {
   EXPECT_EQ(sum->ToString(), "1/3");
   EXPECT_EQ(Fraction(4, 2).ToString(), "2");
   EXPECT_EQ(Fraction().ToString(), "0");
-  EXPECT_DOUBLE_EQ(Fraction(3, 8).value(), 0.375);
 }
 
 TEST(Fraction, SaysWhenAResultDoesNotFit) {
