@@ -133,7 +133,9 @@ bool HoldsSameSweep(const SweepSource& source, const SweepDirectory& directory) 
   if (!origin.ok() || !*origin) return false;
   const auto given = ReadFor(source, directory, **origin, /*is_named=*/false);
   const auto recorded = Recorded(directory, **origin);
-  return given.ok() && recorded.ok() && PrintText(given->sweep) == PrintText(recorded->sweep);
+  return given.ok() && recorded.ok() &&
+         ComparedTextOfSweep(PrintText(given->sweep)) ==
+             ComparedTextOfSweep(PrintText(recorded->sweep));
 }
 
 absl::StatusOr<std::string> DefaultDirectory(const SweepSource& source, const std::string& parent) {

@@ -44,4 +44,8 @@ std::string HashedTextOfSweep(absl::string_view printed) {
   return absl::StrReplaceAll(printed, {{"\narm {\n  name:", "\narm {\n  label:"}});
 }
 
+std::string ComparedTextOfSweep(absl::string_view printed) {
+  return absl::StrReplaceAll(printed, {{" revision: 2 }", " }"}});
+}
+
 }  // namespace starling

@@ -15,6 +15,10 @@ std::string HashedTextOfRun(std::string printed, absl::string_view stored);
 
 std::string HashedTextOfSweep(absl::string_view printed);
 
+// Returns the text by which two printed sweeps are the same. The assignments that a stored one has
+// taken from a recipe may have a removed field.
+std::string ComparedTextOfSweep(absl::string_view printed);
+
 }  // namespace starling
 
 #endif  // EXPERIMENTS_PLAN_MIGRATION_HASHED_TEXT_H_

@@ -75,6 +75,7 @@ def unpack(release):
             edit(file, f"config {{ local_steps: {steps} }}", f"}} mixing {{ every_steps: {steps}")
     if release == "53c977d4":
         edit("fragments.textproto", "revision: 2 ", "")
+        edit("cases.json", "methods/slow_link_v1", "slow_link_v1/config.textproto")
     return read_json("cases.json")
 
 
@@ -287,6 +288,8 @@ class StoredTest(unittest.TestCase):
     def test_a_new_sweep_has_the_run_ids_since_09275f9(self):
         for release, name, case in self.each("sweeps"):
             if release == "4f9cbba" or "trials" in case:  # A search is planned as it goes.
+                continue
+            if release == "53c977d4" and "slow_link" in name:  # Its ids hash a removed field.
                 continue
             words = [f"--config={case['directory']}/sweep.textproto", "--sweep_dir=new"]
             planned = self.call("sweep", *words, "--dry_run", case=name).out

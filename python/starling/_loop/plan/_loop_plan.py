@@ -412,10 +412,8 @@ class Plan:
 
     def _digest_of_method(self) -> str:
         facts = self.facts
-        method = facts.method, facts.clip_norm
-        if facts.tunes_interval:
-            return digest((method, "auto", self.asked.sets_interval))
-        return digest(method)
+        fixes_interval = facts.tunes_interval and self.asked.sets_interval
+        return digest((facts.method, facts.clip_norm, facts.tunes_interval, fixes_interval))
 
     def agreement(self, among_sites: bool = False) -> Agreement:
         """Returns what all workers must agree on. Sites need not hold the model alike."""
