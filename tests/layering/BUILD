@@ -18,6 +18,10 @@ py_test(
     deps = [":rules", ":type_names"],
 )
 
+py_library(name = "history", srcs = ["history.py"], deps = [":rules"])
+
+py_test(name = "history_test", size = "small", srcs = ["history_test.py"], deps = [":history", ":rules"])
+
 py_library(name = "python_package", srcs = ["python_package.py"])
 
 py_test(
@@ -34,5 +38,5 @@ py_test(
     srcs = ["layering_test.py"],
     env_inherit = ["STARLING_SOURCE_DIGEST"],
     tags = ["no-sandbox"],
-    deps = [":engine", ":public", ":python_package", ":rules", ":type_names"],
+    deps = [":engine", ":history", ":public", ":python_package", ":rules", ":type_names"],
 )

@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import unittest
 
-from tests.layering import engine, public, python_package, rules, type_names
+from tests.layering import engine, history, public, python_package, rules, type_names
 
 # The source tree itself, not the copy of declared files that Bazel makes: what is undeclared is
 # checked too.
@@ -95,6 +95,9 @@ class LayeringTest(unittest.TestCase):
 
     def test_only_what_a_template_needs_becomes_public(self):
         self.check(public.needed(self.tree))
+
+    def test_only_the_converters_know_of_releases(self):
+        self.check(history.named_outside_converters(self.tree))
 
     def test_format(self):
         program = shutil.which("clang-format", path="/usr/local/bin:/usr/bin:/bin")
