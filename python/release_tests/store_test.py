@@ -26,13 +26,6 @@ class JobStoreTest(unittest.TestCase):
             self.assertEqual(self.store.get("key"), value)
             self.assertEqual(self.backend.get("job/key"), value.encode())
 
-    def test_bytes_are_kept_until_they_are_deleted(self):
-        self.store.set("key", b"\x00\xff")
-        self.assertEqual(self.store.get_existing("key"), b"\x00\xff")
-        self.store.delete("key")
-        self.assertEqual(self.backend.num_keys(), 0)
-        self.assertIsNone(self.store.get("key"))
-
     def test_prefixes_keep_keys_apart(self):
         self.store.scoped("a").set("key", "value")
         self.assertEqual(self.store.get("a/key"), "value")

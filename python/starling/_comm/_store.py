@@ -44,8 +44,8 @@ class JobStore:
         """Returns the same keys as a store for the rendezvous of a process group."""
         return dist.PrefixStore(self._prefix, self._store)
 
-    def set(self, key: str, value: str | bytes) -> None:
-        self._store.set(self._key(key), value)  # type: ignore[arg-type]  # It takes bytes too.
+    def set(self, key: str, value: str) -> None:
+        self._store.set(self._key(key), value)
         if not self._has_check:
             self.add(f"{key}/is set")
 
@@ -78,11 +78,6 @@ class JobStore:
     def count(self, key: str) -> int:
         """Returns the value of a counter."""
         return self.add(key, 0)
-
-    def delete(self, key: str) -> None:
-        if not self._has_check:
-            self._store.delete_key(self._key(f"{key}/is set"))
-        self._store.delete_key(self._key(key))
 
 
 def poll(

@@ -22,7 +22,6 @@ from starling._loop.engine._stepper import Phase
 from starling._loop.model._optimizer_patch import as_plain as as_plain_optimizer
 from starling._loop.model._optimizer_patch import unwrapped as unwrapped_optimizer
 from starling._loop.model._parameters import checksum
-from starling._loop.plan._auto_request import Policies
 from starling._loop.plan._facts import Facts
 from starling._loop.plan._script_timeout import declare as declare_timeout
 
@@ -59,10 +58,6 @@ class TrainingHandle:
         """The same without this site's idle steps, for which a plain loop reads no batches."""
         timetable = self._trainings.first.stepper.timetable
         return timetable.trained_before(self.step) if timetable else self.step
-
-    @property
-    def policies(self) -> Policies:
-        return self._trainings.policies
 
     def refuse_timed_intervals(self) -> None:
         """Is called for a framework whose own loop goes through every step."""

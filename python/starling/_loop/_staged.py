@@ -23,7 +23,7 @@ from starling._loop.auto._stages import AutoStages, JoinRules
 from starling._loop.engine._session import Session
 from starling._loop.model import _hooks
 from starling._loop.model._optimizer_patch import StateDictMethods
-from starling._loop.plan._auto_request import CHOICES, Policies
+from starling._loop.plan._auto_request import CHOICES
 from starling._loop.plan._facts import Facts
 from starling._loop.plan._options import Options
 from starling._loop.plan._stages import Method
@@ -96,10 +96,6 @@ class _StagedTrainings(Trainings):
     @property
     def facts(self) -> Facts:
         return self._stages.recipe_facts
-
-    @property
-    def policies(self) -> Policies:
-        return self._stages.policies
 
     @property
     def worker(self) -> int:

@@ -380,8 +380,7 @@ class Training:
     def steps(self, total: int, share: Iterable[object], idling: _steps.Idling) -> Iterator[int]:
         state = self._state_for_joiners()
         steps = _steps.steps(self.stepper, self._reconciler, self.mode, state, total, share, idling)
-        is_checked = self.session.plan.asked.policies.fails_on_divergence
-        return self._with_finite_end(steps) if is_checked else steps
+        return self._with_finite_end(steps) if self.session.plan.asked.is_auto else steps
 
     def _with_finite_end(self, steps: Iterator[int]) -> Iterator[int]:
         yield from steps
@@ -422,7 +421,7 @@ class Training:
         request = AverageRequest(accepts_outer_model=not exact)
         if exact is None:
             request = AverageRequest(
-                accepts_outer_model=asked.policies.evaluates_outer_model and self._is_in_mid_loop(),
+                accepts_outer_model=asked.is_auto and self._is_in_mid_loop(),
                 accepts_few_bits=True,
                 evaluates=True,
                 keeps=asked.compresses_average,
@@ -436,8 +435,7 @@ class Training:
         self._complete_step()
         is_in_mid_run = self._is_in_mid_loop() if is_final is None else not is_final
         request = AverageRequest(
-            accepts_outer_model=self.session.plan.asked.policies.evaluates_outer_model
-            and is_in_mid_run,
+            accepts_outer_model=self.session.plan.asked.is_auto and is_in_mid_run,
             accepts_few_bits=True,
             evaluates=evaluates,
             keeps=True,

@@ -17,7 +17,7 @@ from starling._loop._ddp_arguments import process_group_of
 from starling._loop._training import Training
 from starling._loop.engine._membership import StopRequest
 from starling._loop.model._optimizer_state import has_trained
-from starling._loop.plan._auto_request import CHOICES, RECIPE, Policies
+from starling._loop.plan._auto_request import CHOICES, RECIPE
 from starling._loop.plan._facts import Facts
 from starling._loop.plan._run_length import check_total
 from starling._loop.profiling import _profile
@@ -206,10 +206,6 @@ class Trainings:
     @property
     def facts(self) -> Facts:
         return self.base.session.facts
-
-    @property
-    def policies(self) -> Policies:
-        return self.base.session.plan.asked.policies
 
     @property
     def worker(self) -> int:

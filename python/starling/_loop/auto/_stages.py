@@ -73,7 +73,6 @@ class AutoStages:
         options = session.options
         asked = session.plan.asked
         self.recipe_facts = session.facts
-        self.policies = asked.policies
         self._recipe = str(asked.method)
         self._device = session.parameters.device
         self._size_of_plan = sum(one.numel() for one in session.parameters.params)

@@ -233,7 +233,7 @@ def load(
         raise RunError("load_state_dict() was called inside averaged()")
     reconciler.check_before_joining("load_state_dict()")
     record = _saved_state.for_method_of(session, record)
-    if session.plan.asked.policies.chooses_timetable:
+    if session.plan.asked.is_auto:
         record = _records.for_auto(record, session.facts.method)
     if session.facts.is_elastic and not session.facts.has_topology:
         record = {**record, "workers": session.facts.workers}  # It is only an upper bound.

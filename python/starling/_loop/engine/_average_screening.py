@@ -38,11 +38,7 @@ class AverageScreen:
         """Has the same result in all processes of the worker."""
         session = self._session
         facts = session.facts
-        is_asked = (
-            self._stepper.screens
-            or session.plan.asked.policies.screens_average
-            or facts.keeps_local_steps
-        )
+        is_asked = self._stepper.screens or session.plan.asked.is_auto or facts.keeps_local_steps
         applies = facts.has_outer_step and is_asked
         if not applies:
             return False
@@ -82,11 +78,7 @@ class AverageScreen:
             for own, outer in zip(pieces(weights), pieces(part), strict=True)
         )
         norm_of_anchor = self._norm_in_worker(pieces(anchor))
-        if (
-            session.plan.asked.policies.fails_on_divergence
-            and not math.isfinite(norm_of_anchor)
-            and not is_loaded
-        ):
+        if session.plan.asked.is_auto and not math.isfinite(norm_of_anchor) and not is_loaded:
             raise RunError("the outer model is not finite; resume from an earlier checkpoint")
         if session.sum_in_worker(is_loaded):  # The script has chosen these weights.
             return [0 if math.isfinite(distance) else distance, _engine.USUAL_NORM]

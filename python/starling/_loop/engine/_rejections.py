@@ -101,7 +101,7 @@ class RejectionHandler:
         )
 
     def _check_progress(self, limit: int) -> None:
-        if self._all_in_a_row >= limit and self._session.plan.asked.policies.fails_on_divergence:
+        if self._all_in_a_row >= limit and self._session.plan.asked.is_auto:
             # A slower member would otherwise miss this one's last turn, and report a lost peer.
             with contextlib.suppress(RunError):
                 self._session.quiesce()
@@ -126,7 +126,7 @@ class RejectionHandler:
         worker = session.plan.worker
         if session.mesh.rank_in_worker == 0 and self._is_news(worker, self._own_rejections):
             remedy = DIVERGENCE_REMEDY
-            if session.plan.asked.policies.fails_on_divergence:
+            if session.plan.asked.is_auto:
                 remedy = "check its data, clip its gradients, or halve the learning rate"
             _warnings.warn(
                 f"{session.name_of(worker)} got no weight in step {steps - 1}, because its "

@@ -22,34 +22,15 @@ BUCKET_MB = "train.bucket_mb"
 _OF_ANY_STAGE = {BUCKET_MB, "mixing.timeout_seconds", "seed", "workers_per_node"}
 
 
-class Policies(NamedTuple):
-    """What a training does beyond its method's rule. method="auto" turns all of it on."""
-
-    chooses_timetable: bool = False
-    places_outer_state: bool = False  # on the GPU or on the host
-    evaluates_outer_model: bool = False  # in place of the average, in the middle of a run
-    compresses_average: bool = False
-    screens_average: bool = False  # It leaves out a worker whose weights are not finite.
-    fails_on_divergence: bool = False
-
-
-def _policies_of_auto(compresses_average: bool = True) -> Policies:
-    return Policies(
-        chooses_timetable=True,
-        places_outer_state=True,
-        evaluates_outer_model=True,
-        compresses_average=compresses_average,
-        screens_average=True,
-        fails_on_divergence=True,
-    )
-
-
 class MethodRequest(NamedTuple):
     """A script's method, with "auto" replaced by its recipe."""
 
     method: _config.Config
     overrides: _config.Overrides | None
-    policies: Policies = Policies()
+    # Beyond its recipe, "auto" chooses the timetable and the outer state's place, evaluates the
+    # outer model, leaves weights that are not finite out of averages, and fails on divergence.
+    is_auto: bool = False
+    compresses_average: bool = False
     sets_interval: bool = False
     recorded_choices: object = None  # of a history that is replayed
     adapts: bool = True
@@ -60,10 +41,6 @@ class MethodRequest(NamedTuple):
     def bucket_mb(self) -> float | None:
         value = _flattened(self.overrides).get(BUCKET_MB)
         return None if value is None else float(value)
-
-    @property
-    def compresses_average(self) -> bool:
-        return self.policies.compresses_average
 
     @property
     def leaves_memory_to_recipe(self) -> bool:
@@ -120,7 +97,9 @@ def _resolve_named(given: _config.Overrides | None) -> MethodRequest:
 
 def _resolve_auto(given: _config.Overrides | None) -> MethodRequest:
     if not isinstance(given, Mapping):
-        return MethodRequest(RECIPE, given, _policies_of_auto(), may_begin_exact=not given)
+        return MethodRequest(
+            RECIPE, given, is_auto=True, compresses_average=True, may_begin_exact=not given
+        )
     overrides = dict(given)
     is_exact = _pop_flag(overrides, EXACT_AVERAGE_KEY, False)
     adapts = _pop_flag(overrides, ADAPT_KEY, True)
@@ -137,7 +116,8 @@ def _resolve_auto(given: _config.Overrides | None) -> MethodRequest:
     return MethodRequest(
         RECIPE,
         overrides,
-        _policies_of_auto(compresses_average=not is_exact),
+        is_auto=True,
+        compresses_average=not is_exact,
         sets_interval=INTERVAL in _paths(overrides),
         recorded_choices=choices,
         adapts=adapts,

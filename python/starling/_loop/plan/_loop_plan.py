@@ -130,7 +130,7 @@ class Plan:
             file_or_recipe=source.file_or_recipe or "",
             set=_config.assignments(self.asked.overrides),
             # The parts of a model that mix apart would choose different intervals.
-            tunes_interval=self.asked.policies.chooses_timetable and options.process_group is None,
+            tunes_interval=self.asked.is_auto and options.process_group is None,
             workers=mesh.workers,
             workers_per_node=mesh.workers_per_node,
             sites=sites,
@@ -168,7 +168,7 @@ class Plan:
                 parameters = in_place_class(model, groups, also, parameters.sharded)
                 self.parameters = parameters
                 self.inner = None if optimizer is None else InnerOptimizer(optimizer, parameters)
-        if self.asked.policies.chooses_timetable and not self.facts.tunes_interval:
+        if self.asked.is_auto and not self.facts.tunes_interval:
             self._add_note(
                 'method="auto" chooses no interval with process_group=, train.sync_seconds or '
                 f"another algorithm, so mixing.every_steps stays {self.facts.every_steps}"
@@ -207,7 +207,7 @@ class Plan:
     @property
     def moves_state(self) -> bool:
         """Whether method="auto" decides between the host and the GPU."""
-        is_open = self.asked.policies.places_outer_state and self._options.offload is None
+        is_open = self.asked.is_auto and self._options.offload is None
         return is_open and self.may_move_state
 
     def _choose_in_place_class(self) -> type[InPlaceParameters] | None:
@@ -262,7 +262,7 @@ class Plan:
 
     def _check_stages(self) -> None:
         options = self._options
-        if self.begins_exact or not self.asked.policies.chooses_timetable:
+        if self.begins_exact or not self.asked.is_auto:
             return
         if self.asked.recorded_stages is not None:
             raise ConfigError(
