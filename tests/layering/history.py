@@ -21,7 +21,8 @@ _NAMES = {
     ),
     "a revision": re.compile(r"\brevision:? \d|is_?revised|slow_link_v1", re.IGNORECASE),
     "a removed field or option": re.compile(
-        r"config\.local_steps|\blocal_steps(\(\)|: \d)|\blegacy=True|options\.legacy\b|\bdeprecated\b"
+        r"config\.local_steps|\blocal_steps(\(\)|: \d)"
+        r"|\blegacy=True|options\.legacy\b|\bdeprecated\b"
     ),
 }
 
