@@ -126,7 +126,7 @@ class SamplerTest(unittest.TestCase):
                     with told("sites compare split_epochs only when they join"):
                         starling.Sampler(model, range(99), 2, split_epochs=True)
 
-            train(model, optimizer, model.steps(70), after)
+            train(model, optimizer, model.steps(70, idle_steps=True), after)
             return made
 
         with sites(2) as run:
