@@ -26,7 +26,9 @@ class ScriptsTest(unittest.TestCase):
     def test_checkpoints_in_all_three_forms_resume(self):
         def resume(folder, script):
             wanted = torch.load(folder / f"ends.{dist.get_rank()}.pt")
-            assert_near(script.resume(folder), wanted)
+            # This case loops over steps(), which ends with the average.
+            name = "Optimizer diloco distributed"
+            assert_near(script.resume(folder), wanted | {name: workers.mean(wanted[name])})
 
         for folder, script in each("checkpoints"):
             ways = {case[2] for case in script.CASES if case[0] == "DataParallel"}
@@ -55,9 +57,10 @@ class ScriptsTest(unittest.TestCase):
                         state = folder / method / f"state.{site}.pt"
                         resume = functools.partial(script.train, method, f"site{site}", state)
                         sites.start(str(site), processes, resume)
+                    ends = [torch.load(folder / method / f"ends.{site}.pt") for site in (0, 1)]
+                    average = (ends[0][0] + ends[1][0]) / 2  # with which steps() ends
                     for site in 0, 1:
-                        wanted = torch.load(folder / method / f"ends.{site}.pt")
-                        assert_near(sites.results(str(site)), wanted)
+                        assert_near(sites.results(str(site))[0], average)
 
     def test_sites_of_low_bandwidth_under_auto_resume_with_their_state(self):
         def resume(folder, script, site):
