@@ -139,6 +139,8 @@ starling_library(
     deps = ["//third_party/glog", "//third_party/sodium", "//third_party/zeromq"],
 )
 
-starling_test(name = "sockets_test", tags = ["zeromq"], deps = [":network", ":sockets", ":wiretap"])
-
-starling_library(name = "wiretap", testonly = True, deps = ["//third_party/zeromq"])
+starling_test(
+    name = "sockets_test",
+    tags = ["zeromq"],
+    deps = [":network", ":sockets", "//comm/testing:wiretap"],
+)

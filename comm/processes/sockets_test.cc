@@ -4,7 +4,7 @@
 #include <string>
 
 #include "comm/processes/network.h"
-#include "comm/processes/wiretap.h"
+#include "comm/testing/wiretap.h"
 #include "gtest/gtest.h"
 
 namespace starling {

@@ -89,3 +89,5 @@ starling_test(
         "//core:registry",
     ],
 )
+
+starling_library(name = "wiretap", testonly = True, deps = ["//third_party/zeromq"])

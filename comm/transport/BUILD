@@ -44,7 +44,7 @@ starling_test(
         "//comm:mailbox",
         "//comm/processes:connection_watch",
         "//comm/processes:network",
-        "//comm/processes:wiretap",
+        "//comm/testing:wiretap",
         "//core:buffer",
         "//core:status",
         "//third_party/zeromq",

@@ -11,7 +11,7 @@
 #include "absl/time/time.h"
 #include "comm/processes/connection_watch.h"
 #include "comm/processes/network.h"
-#include "comm/processes/wiretap.h"
+#include "comm/testing/wiretap.h"
 #include "comm/transport/tickets.h"
 #include "core/buffer.h"
 #include "core/status.h"

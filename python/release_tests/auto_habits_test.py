@@ -59,7 +59,7 @@ def is_skipped(rank, step):
 
 
 def skip_some_steps(loop):
-    for step in loop.api.steps(STEPS):
+    for step in itertools.islice(loop.api.steps(2 * STEPS), STEPS):
         if is_skipped(dist.get_rank(), step):
             loop.api.skip_step()
             continue

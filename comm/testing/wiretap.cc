@@ -1,4 +1,4 @@
-#include "comm/processes/wiretap.h"
+#include "comm/testing/wiretap.h"
 
 #include <utility>
 

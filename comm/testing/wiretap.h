@@ -1,6 +1,6 @@
 // For tests: forwards one TCP connection on loopback, and records its bytes.
-#ifndef COMM_PROCESSES_WIRETAP_H_
-#define COMM_PROCESSES_WIRETAP_H_
+#ifndef COMM_TESTING_WIRETAP_H_
+#define COMM_TESTING_WIRETAP_H_
 
 #include <atomic>
 #include <string>
@@ -40,4 +40,4 @@ class Wiretap {
 
 }  // namespace starling
 
-#endif  // COMM_PROCESSES_WIRETAP_H_
+#endif  // COMM_TESTING_WIRETAP_H_
