@@ -15,7 +15,13 @@ starling_test(
     deps = [":flow_control"],
 )
 
-starling_library(name = "tickets", deps = ["//third_party/glog", "//third_party/sodium"])
+starling_library(
+    name = "tickets",
+    deps = [
+        "//third_party/glog",
+        "//third_party/sodium",
+    ],
+)
 
 starling_library(
     name = "transport",

@@ -1,6 +1,7 @@
 """Scripts under method="auto" may do what DDP forbids, while it is all-reduce and inside nodes."""
 
 import contextlib
+import itertools
 import math
 import os
 import signal

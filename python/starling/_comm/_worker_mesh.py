@@ -219,8 +219,6 @@ class WorkerMesh:
             for worker, rank in enumerate(peer_ranks):
                 for term, value in answers[rank].items():
                     if value != answers[peer_ranks[0]][term]:
-                        raise ConfigError(
-                            f"worker {worker} and worker 0 differ in {term.value}"
-                        )
+                        raise ConfigError(f"worker {worker} and worker 0 differ in {term.value}")
         if len({answer[Term.METHOD] for answer in answers.values()}) > 1:
             raise ConfigError("the processes of a group differ in the method")

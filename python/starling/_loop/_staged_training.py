@@ -22,7 +22,6 @@ from starling._loop.plan import _engine_state
 from starling._loop.plan._options import Options
 from starling._loop.plan._run_length import known_steps
 from starling._loop.plan._stages import Method, Stage
-from starling._loop.replicas._equal_updates import broadcast_object
 from starling._loop.replicas._replicas import ANY_OPTIMIZER, StepRequest, UpdateReason
 from starling._loop.stepping._steps import Idling
 
@@ -316,7 +315,7 @@ class StagedTraining(Training):
 
     def _with_record_of_rank_0(self, state: dict[str, Any]) -> dict[str, Any]:
         own = on_host(_saved_state.in_first_group(state))
-        record = broadcast_object(self._stages.connections.job, own, source=0)
+        record = self._stages.connections.job.broadcast_object(own, source=0)
         source = {"param_groups": [{_saved_state.KEY: record}]}
         return _saved_state.with_record_of(source, state, at_top=False)
 

@@ -1,9 +1,7 @@
 """Makes replicas apply the same update, where their scripts have treated them differently."""
 
 import contextlib
-import io
 from collections.abc import Iterator, Sequence
-from typing import Any
 
 import torch
 
@@ -47,22 +45,11 @@ def fill_missing_gradients(group: ReplicaGroup, params: Sequence[torch.Tensor]) 
             parameter.grad = torch.zeros_like(parameter)
 
 
-def broadcast_object(group: ReplicaGroup, value: object, source: int) -> Any:
-    stream = io.BytesIO()
-    if group.rank == source:
-        torch.save(value, stream)
-    size = torch.tensor([stream.tell()], device="cpu")
-    group.comm.broadcast(size, source)
-    data = bytearray(stream.getvalue()).ljust(int(size))
-    group.comm.broadcast(torch.frombuffer(data, dtype=torch.uint8), source)
-    return torch.load(io.BytesIO(data), weights_only=False)  # as torch.distributed would
-
-
 @contextlib.contextmanager
 def with_settings_of(source: int, group: ReplicaGroup, groups: Groups) -> Iterator[None]:
     """Inside, the parameter groups have the learning rates and the like of the process `source`."""
     own = _scheduled(groups)
-    common = broadcast_object(group, own, source)
+    common = group.broadcast_object(own, source)
     changed = [
         (of_optimizer, key, of_optimizer[key], value)
         for of_optimizer, settings in zip(groups, common, strict=True)
@@ -87,7 +74,7 @@ def take_state_of(source: int, group: ReplicaGroup, optimizer: torch.optim.Optim
         for state in own
     ]
     content = on_host([own, are_on_host], copy=False) if group.rank == source else None
-    states, are_on_host = broadcast_object(group, content, source)
+    states, are_on_host = group.broadcast_object(content, source)
     for parameter, state, stay in zip(params, states, are_on_host, strict=True):
         optimizer.state[parameter] = {
             key: value.to(parameter.device) if torch.is_tensor(value) and key not in stay else value

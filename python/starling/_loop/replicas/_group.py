@@ -1,14 +1,16 @@
 """The connections among the processes that average their gradients in every step."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import torch
+import torch.distributed as dist
 
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._comm._watchdog import out_of_step_message
 from starling._comm._worker_mesh import WorkerMesh
 from starling._errors import RunError
+from starling._gpu import _device
 from starling._loop.replicas._status import Rows, StatusExchange, StepPhase
 
 if TYPE_CHECKING:
@@ -28,6 +30,8 @@ class ReplicaGroup:
             mesh = WorkerMesh(None, device, among)
             return ProcessGroupCommunicator(mesh, (), sends_from, timeout, False, in_pieces=False)
 
+        self._among = among
+        self._device = device
         self.comm = connect(device)
         self._status_comm = connect(torch.device("cpu"))
         self.status = StatusExchange(self._status_comm)
@@ -45,6 +49,12 @@ class ReplicaGroup:
                 there = f"{self._mesh.name(process)} is in {_PLACES[StepPhase(int(row[0]))]}"
                 raise RunError(out_of_step_message(here, there))
         return [row[1 : 1 + len(numbers)] for row in rows]
+
+    def broadcast_object(self, value: object, source: int) -> Any:
+        values = [value]
+        with _device.current(self._device):  # NCCL takes the current GPU.
+            dist.broadcast_object_list(values, self._mesh.ranks[source], self._among)
+        return values[0]
 
     def count_step(self) -> None:
         """Lets the watchdog say after how many steps a process is stuck."""
