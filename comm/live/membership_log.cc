@@ -12,11 +12,13 @@ namespace starling {
 namespace {
 
 // A stored entry need not record its run. It then knows only its own members and step.
-bool ParseEntry(const std::string& value, live::Entry* entry) {
-  if (value.empty() || !entry->ParseFromString(value)) return false;
-  if (!entry->has_run()) {
-    *entry->mutable_run()->mutable_member() = entry->change().worker();
-    entry->mutable_run()->set_reached(entry->change().at_step());
+bool ParseEntry(const std::string& value, MembershipLog::Slot* slot) {
+  live::Entry& entry = slot->entry.emplace();
+  if (value.empty() || !entry.ParseFromString(value)) return false;
+  slot->tells_stop_from_end = entry.has_run();
+  if (!entry.has_run()) {
+    *entry.mutable_run()->mutable_member() = entry.change().worker();
+    entry.mutable_run()->set_reached(entry.change().at_step());
   }
   return true;
 }
@@ -51,7 +53,7 @@ absl::Status MembershipLog::Add(const std::string& key, const std::string& value
   if (kind == "alarm") parses = slot.alarm.emplace().ParseFromString(value);
   if (kind == "busy") slot.is_busy = true;
   if (kind == "report") parses = slot.reports[job][process.shard].ParseFromString(value);
-  if (kind == "entry") parses = ParseEntry(value, &slot.entry.emplace());
+  if (kind == "entry") parses = ParseEntry(value, &slot);
   if (kind == "fed") slot.caught_up[job].insert(process.shard);
   if (kind == "done") parses = done_[job][process.shard].ParseFromString(value);
   if (live::Greetings probe_results; names_process && absl::StartsWith(kind, "greet")) {

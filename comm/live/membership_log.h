@@ -49,6 +49,7 @@ class MembershipLog {
   struct Slot {
     std::optional<live::Alarm> alarm;
     bool is_busy = false;
+    bool tells_stop_from_end = true;  // False for a stored entry that has not recorded its run.
     std::map<JobName, ByShard<live::Report>> reports;
     std::map<std::tuple<std::string, std::string, int>, bool, std::less<>>
         reaches;  // from job, to job, shard

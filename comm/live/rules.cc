@@ -101,6 +101,7 @@ live::Run RunAfter(const MembershipLog& log, int64_t change) {
   live::Run run = entry.run();
   for (const auto& [site, place] : entry.place()) {
     for (const auto& [shard, done] : log.done({site, place.job()})) {
+      if (!log.slot(change).tells_stop_from_end) return {};
       run.set_reached(std::max(run.reached(), done.step() + 1));
       run.set_passed(std::max(run.passed(), done.step() + 1));
       if (done.is_end() && done.step() + 1 >= run.total()) run.set_ended_at(done.step() + 1);

@@ -4,6 +4,7 @@ import contextlib
 import functools
 import io
 import itertools
+import math
 import types
 import unittest
 import warnings
@@ -67,7 +68,7 @@ class EndTest(unittest.TestCase):
     def test_sites_are_warned_exactly_if_they_end_with_different_models(self):
         def site(method, settings, _, folder):
             loop = new_loop(folder, method, settings=settings)
-            for step in loop.api.steps(2 * EVERY):
+            for step in itertools.islice(loop.api.steps(math.inf), 2 * EVERY):
                 train_step(loop, step)
             with warnings.catch_warnings(record=True) as caught:
                 warnings.simplefilter("always")
