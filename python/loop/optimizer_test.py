@@ -381,10 +381,10 @@ class BetweenStepsTest(unittest.TestCase):
     @on(4)
     def test_resuming_gives_the_same_bits(self):
         cases = [
-            ("gossip_accum_adam", False, {"workers_per_node": 2}),
-            ("gossip", False, {"mixing.staleness": 2, "mixing.gamma": 0.3}),
-            ("choco_sgd", False, {}),
-            ("powersgd", False, {"algorithm.config.start_step": 2}),
+            ("gossip_accum_adam", False, {"workers_per_node": 2, "optimizer.config.lr": 0.01}),
+            ("gossip", False, own_sgd() | {"mixing.staleness": 2, "mixing.gamma": 0.3}),
+            ("choco_sgd", False, own_sgd()),
+            ("powersgd", False, own_sgd() | {"algorithm.config.start_step": 2}),
             ("streaming_diloco", True, {}),
             ("compressed_dsgt", True, {}),
             ("sgp", True, {}),

@@ -2,6 +2,7 @@
 
 import functools
 import json
+import itertools
 import math
 import unittest
 import warnings
@@ -41,10 +42,11 @@ class Regression:
             self.optimizer.zero_grad()
             yield step
 
-    def train(self, scale, at_step):
+    def train(self, scale, at_step, total=STEPS):
         """Only the last process of worker 1 has a bad batch."""
         is_bad = self.model.worker == 1 and dist.get_rank() == dist.get_world_size() - 1
-        list(self.steps(lambda step: scale if is_bad and step == at_step else 1))
+        steps = self.steps(lambda step: scale if is_bad and step == at_step else 1, total)
+        list(steps if total == STEPS else itertools.islice(steps, STEPS))
         return self
 
     def final_loss(self):
@@ -121,18 +123,20 @@ class AverageTest(unittest.TestCase):
     @on(2)
     def test_after_a_bad_last_batch_it_is_the_healthy_workers_model(self):
         for scale in 1e4, math.nan:
-            run = Regression().train(scale, STEPS - 1)
+            run = Regression().train(scale, STEPS - 1, total=math.inf)
             healthy = mean(flat(run.net), [0])
             with apis.told("leaves out worker 1, whose weights"):
                 run.model.average()
             assert_same(run.net, healthy, 1e-6)
+            with apis.told("leaves out worker 1, whose weights"):
+                assert_same(Regression().train(scale, STEPS - 1).net, healthy, 1e-6)
 
     @on(2)
     def test_it_leaves_out_statistics_with_a_spike_that_batch_norm_has_hidden(self):
-        run = Regression(norm=nn.BatchNorm1d).train(1e4, 50)
-        self.assertEqual(run.rejections(), [0, 0])
         with apis.told("leaves out worker 1, whose buffers"):
-            self.assertLess(run.final_loss(), 0.1)
+            run = Regression(norm=nn.BatchNorm1d).train(1e4, 50)
+        self.assertEqual(run.rejections(), [0, 0])
+        self.assertLess(run.final_loss(), 0.1)
 
     @on(2)
     def test_a_script_that_never_averages_ends_with_finite_values(self):

@@ -48,7 +48,7 @@ class Script:
         return self
 
     def train(self, total, saves_to=None):
-        for step in self.model.steps(total):
+        for step in self.model.steps(total, idle_steps=True):
             loss(self.model, step, self.model.worker).backward()
             for optimizer, scheduler in zip(self.optimizers, self.schedulers, strict=True):
                 optimizer.step()

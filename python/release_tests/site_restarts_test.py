@@ -150,11 +150,12 @@ class MistakeTest(unittest.TestCase):
     def test_a_site_with_fewer_steps_raises_in_its_final_average(self):
         def site(folder):
             script = Script(folder)
-            *_, made = script.steps(4 * EVERY if script.site else EVERY + 1)
             if script.site == 0:
-                with self.assertRaisesRegex(starling.RunError, "own model.*number of steps"):
-                    script.api.average()
-            return made
+                with self.assertRaisesRegex(starling.RunError, "number of steps.*not the run's"):
+                    list(script.steps(EVERY + 1))
+            else:
+                list(script.steps(4 * EVERY))
+            return script.made
 
         with site_jobs.sites(2) as run:
             self.assertEqual(at(run, "a", site, range(2)), [EVERY + 1, 4 * EVERY])
