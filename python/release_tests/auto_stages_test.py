@@ -36,7 +36,7 @@ from torch.distributed.checkpoint.state_dict import (
     set_model_state_dict,
     set_optimizer_state_dict,
 )
-from workers import assert_same, loss, on, train
+from workers import assert_same, flat, loss, on, train
 
 ALL_REDUCE = "methods/allreduce"
 RECIPE = "methods/slow_link"
@@ -57,6 +57,12 @@ def changes_of(loop):
     choices = loop.api.history["choice"]
     by_method = itertools.groupby(zip(recipes_of(loop), choices, strict=True), lambda one: one[0])
     return {method: next(found)[1]["at_step"] for method, found in by_method}
+
+
+def result_of(loop):
+    """Returns the average, with which a loop over steps() ends by itself."""
+    loop.api.average()
+    return loop.model
 
 
 class ChoiceTest(unittest.TestCase):
@@ -94,13 +100,13 @@ class ChoiceTest(unittest.TestCase):
             with told(None), printed() as text:
                 train(*loop[:2], loop.api.steps(40))
             self.assertEqual(changes_of(loop), {ALL_REDUCE: 0, RECIPE: 3})
-            self.assertEqual(count_models(loop.model), 2)
             leaves, interval = text.getvalue().splitlines()
             self.assertRegex(leaves, f'waited for 91%.*From step 3 on.*"{RECIPE}", group="node"')
             self.assertRegex(interval, f'chosen method="{RECIPE}".* for 2 workers.*group="node"')
             recorded = json.loads(json.dumps(loop.api.history))
             replay = started(api, set={"faults": recorded})
-            assert_same(train(*replay[:2], range(40)), loop.model, 0)
+            self.assertEqual(count_models(train(*replay[:2], range(40))), 2)
+            assert_same(result_of(replay), loop.model, 0)
             self.assertEqual(replay.api.history, recorded)
 
     @two_nodes
@@ -148,7 +154,7 @@ class ChoiceTest(unittest.TestCase):
         first, second = history()["choice"]
         for options, words in [
             ({**replaying(), "group": "process"}, "takes none of group="),
-            ({"set": {"faults": history(), **FIXED}}, "neither a recipe nor its fields"),
+            ({"set": {"faults": history(), **FIXED}}, "no fields of the recipe"),
             ({"set": {"faults": {"choice": [second, first]}}}, "damaged"),
             ({"set": {"faults": {"choice": [first, "second"]}}}, "damaged"),
         ]:
@@ -169,7 +175,8 @@ class ChangeTest(unittest.TestCase):
         for api in APIS:
             loop = started(api, **replaying())
             with told(None):
-                assert_same(train(*loop[:2], range(STEPS)), expected.model, 0)
+                train(*loop[:2], range(STEPS))
+                assert_same(result_of(loop), expected.model, 0)
 
     @on(2)
     def test_nodes_of_one_process(self):
@@ -207,12 +214,15 @@ class ResumeTest(unittest.TestCase):
     def test_before_at_and_after_the_change(self):
         for api in APIS:
             loop = started(api, **replaying())
-            for step, checkpoint in self.checkpoints(loop).items():
+            checkpoints = self.checkpoints(loop)
+            own = flat(loop.model)
+            result = result_of(loop)
+            for step, checkpoint in checkpoints.items():
                 for uses_steps in False, True:
                     with told(None):
                         resumed = load(started(api, **replaying()), checkpoint)
                         steps = resumed.api.steps(STEPS) if uses_steps else range(step, STEPS)
-                        assert_same(train(*resumed[:2], steps), loop.model, 0)
+                        assert_same(train(*resumed[:2], steps), result if uses_steps else own, 0)
                     self.assertEqual(resumed.api.history, history())
                     resumed.api.close()
 
@@ -287,12 +297,13 @@ class ResumeTest(unittest.TestCase):
         for api in APIS:
             loop = started(api, group="process")
             checkpoint = self.checkpoints(loop)[CHANGE + 5]
+            own = flat(loop.model)
             resumed = load(started(api), checkpoint)
             with told(None):
-                assert_same(train(*resumed[:2], resumed.api.steps(STEPS)), loop.model, 0)
+                assert_same(train(*resumed[:2], resumed.api.steps(STEPS)), result_of(loop), 0)
             self.assertEqual(resumed.api.history, loop.api.history)
             replay = started(api, set={"faults": loop.api.history})
-            assert_same(train(*replay[:2], range(STEPS)), loop.model, 0)
+            assert_same(train(*replay[:2], range(STEPS)), own, 0)
 
     @two_nodes
     def test_several_optimizers(self):
@@ -315,7 +326,7 @@ class ResumeTest(unittest.TestCase):
             return net, found
 
         expected, checkpoints = job()
-        self.assertEqual(count_models(expected), 2)
+        self.assertEqual(count_models(expected), 1)
         for step in CHANGE - 1, CHANGE, CHANGE + 1, CHANGE + 3:
             assert_same(job(checkpoints[step])[0], expected, 0)
 

@@ -135,7 +135,7 @@ class UnconstrainedTest(unittest.TestCase):
                 with loop.api.averaged(exact=True):
                     pass
 
-            fit(loop, loop.api.steps(STEPS), evaluate)
+            fit(loop, itertools.islice(loop.api.steps(2 * STEPS), STEPS), evaluate)
             with mock.patch.object(
                 _compressed_average, "average", wraps=_compressed_average.average
             ) as compressed:

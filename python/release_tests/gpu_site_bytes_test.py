@@ -16,6 +16,7 @@ import starling
 import start_traffic
 import torch
 import torch.distributed as dist
+from starling._doctor._loopback import steps_without_average
 from starling._doctor._method_checks import HOST_BYTES
 from starling._loop._handle import TrainingHandle
 from torch import nn
@@ -62,7 +63,7 @@ def site(folder, tensors, lanes, fragments):
     )
     optimizer = torch.optim.SGD(model.parameters(), 0.01)
     found = {}
-    for step in model.steps(3):
+    for step in steps_without_average(model, 3):
         before = gpus.counts()
         model(1.0 + model.worker).backward()
         optimizer.step()

@@ -23,6 +23,7 @@ import workers
 from fake_times import pretend
 from full_gpus import MEGABYTE, allocate, save_alone_beside_full_caches
 from starling._cli import _gpu_doctor
+from starling._doctor._loopback import steps_without_average
 from starling._gpu import _compressors, _device
 from starling._loop.engine._session import Session
 from sync_counts import Setup, count, gpt2, tiny_llama
@@ -99,7 +100,7 @@ def site(folder, dtype=torch.float32, during=lambda step: None, **options):
     optimizer = apis.adamw(model)
     with recording_places() as places, warnings.catch_warnings():
         warnings.filterwarnings("error", ".*models differ")
-        for step in model.steps(2 * STEPS):
+        for step in steps_without_average(model, 2 * STEPS):
             during(step)
             workers.loss(model, step, model.worker).backward()
             optimizer.step()

@@ -13,6 +13,7 @@ import gpus
 import site_jobs
 import starling
 import torch
+from starling._doctor._loopback import steps_without_average
 from starling._gpu import _compressors, _device
 from torch import nn
 from torch.distributed.fsdp import fully_shard
@@ -82,7 +83,7 @@ def _work(setup: Setup, folder: str) -> dict[str, float]:
         model, setup.method, inner, set=settings, site=folder, offload=setup.offload
     )
     counts = Counts()
-    for step in optimizer.steps(setup.first_step + setup.interval):
+    for step in steps_without_average(optimizer, setup.first_step + setup.interval):
         of_step = _counts_during(optimizer.step)
         if step >= setup.first_step:
             counts.update(of_step)

@@ -1,6 +1,7 @@
 """Two sites on this machine: the doctor's own job, and a partner process that has no GPU."""
 
 import contextlib
+import itertools
 import os
 import random
 import socket
@@ -25,6 +26,11 @@ _PORTS_BEFORE_LANES = 5
 _ATTEMPTS = 100
 
 _T = TypeVar("_T")
+
+
+def steps_without_average(training: TrainingMixin, count: int) -> Iterator[int]:
+    """Stops short of the loop's last step, which would replace the site's weights by the mean."""
+    return itertools.islice(training.steps(count + 1), count)
 
 
 def _is_free(port: int) -> bool:
@@ -115,14 +121,14 @@ class Loopback:
                 raise
 
     def steps(self, training: TrainingMixin, total: int) -> Iterator[int]:
-        """As `training.steps`, but it raises where that would keep waiting for the partner."""
+        """As `steps_without_average`, but it raises where that would wait on for the partner."""
         deadline = time.monotonic() + TIMEOUT_SECONDS
 
         def is_partner_lost() -> bool:
             has_ended = self._partner is not None and self._partner.has_ended
             return has_ended or time.monotonic() > deadline
 
-        steps = training.steps(total)  # It starts DataParallel's site.
+        steps = steps_without_average(training, total)  # It starts DataParallel's site.
         training.should_stop(is_partner_lost)  # The site asks it while it waits.
         completed = 0
         for step in steps:

@@ -7,7 +7,7 @@ from typing import NamedTuple
 import torch
 from torch import nn
 
-from starling._doctor._loopback import TIMEOUT_SECONDS
+from starling._doctor._loopback import TIMEOUT_SECONDS, steps_without_average
 from starling._doctor._partner import Channel
 from starling._doctor._small_training import weights_of
 from starling._loop._data_parallel import DataParallel
@@ -119,7 +119,7 @@ def train(
 
 def train_as_partner(setup: RunSettings, site: str, _: Channel) -> SiteResult:
     def steps(model: DataParallel) -> Iterator[int]:
-        return model.steps(STEPS)
+        return steps_without_average(model, STEPS)
 
     torch.set_num_threads(1)  # More would only spin, on the cores that the other site needs.
     return train(setup, site, torch.device("cpu"), None, steps)

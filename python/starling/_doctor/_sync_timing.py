@@ -15,7 +15,7 @@ from typing import NamedTuple
 import torch
 from torch import nn
 
-from starling._doctor._loopback import Loopback
+from starling._doctor._loopback import Loopback, steps_without_average
 from starling._doctor._partner import Channel
 from starling._doctor._site_run import INTERVAL, SETTINGS
 from starling._gpu import _device
@@ -69,7 +69,7 @@ def _site_optimizer(
 
 def _train_as_partner(timed: _TimedModel, site: str, channel: Channel) -> None:
     with _site_optimizer(timed, site, torch.device("cpu"), None) as optimizer:
-        for step in optimizer.steps(_STEPS):
+        for step in steps_without_average(optimizer, _STEPS):
             with channel.turn() if step >= INTERVAL else contextlib.nullcontext():
                 optimizer.step()
 

@@ -12,6 +12,7 @@ With --tensors, it compares a local step of a model with so many small tensors w
 
 import argparse
 import functools
+import itertools
 import mmap
 import pathlib
 import statistics
@@ -66,7 +67,8 @@ def time_synchronizations(args, folder):
     optimizer = starling.Optimizer(net, args.method, inner, set=settings, site=folder)
     rows = []
     begin = time.thread_time()
-    for step in optimizer.steps(args.interval * (_UNTIMED_INTERVALS + _TIMED_INTERVALS)):
+    total = args.interval * (_UNTIMED_INTERVALS + _TIMED_INTERVALS)
+    for step in itertools.islice(optimizer.steps(total + 1), total):  # without the final average
         optimizer.step()
         if (step + 1) % args.interval == 0:
             seconds = time.thread_time() - begin - args.interval * plain
@@ -96,7 +98,8 @@ def time_local_steps(args, folder):
     settings = {"mixing.every_steps": 1000, "min_workers": args.sites}
     wrap = functools.partial(starling.DataParallel, method=args.method, set=settings, site=folder)
     model, step = stepper(wrap)
-    rows = [(seconds_of(step), seconds_of(plain_step)) for _ in model.steps(2 * _TIMED_STEPS)]
+    steps = itertools.islice(model.steps(3 * _TIMED_STEPS), 2 * _TIMED_STEPS)
+    rows = [(seconds_of(step), seconds_of(plain_step)) for _ in steps]
     model.close()
     return rows[_TIMED_STEPS:]
 
