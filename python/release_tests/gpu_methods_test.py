@@ -15,6 +15,7 @@ import gpus
 
 # isort: split
 import forked_job
+import starling
 import torch
 import torch.distributed as dist
 from apis import APIS, Centred, adamw, told, wrap
@@ -35,6 +36,7 @@ def trained(model, api, name, inner=True, **options):
     optimizer = torch.optim.SGD(model.parameters(), 0.02, 0.5) if inner else None
     options["set"] = {
         **shortened(f"methods/{name}"),
+        **({} if inner else {"optimizer.config.lr": 0.1}),
         "train.bucket_mb": 5e-4,
         **options.get("set", {}),
     }
@@ -150,10 +152,10 @@ class HabitsTest(unittest.TestCase):
             assert_same(result("DataParallel"), result("plain"))
 
     @on(2)
-    def test_workers_that_drift_apart_under_allreduce_are_told(self):
+    def test_workers_that_drift_apart_under_allreduce_are_stopped(self):
         model = net()
         loop = wrap("DataParallel", model, adamw(model, 0.01 + 0.01 * dist.get_rank()), "allreduce")
-        with told("differ, although"):
+        with self.assertRaisesRegex(starling.RunError, "differ, although"):
             train(*loop[:2], range(5), lambda _: torch.cuda.synchronize())
 
     @on(4)

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "core/status.h"
 #include "experiments/sweep/expansion/field_value.h"
 #include "experiments/sweep/expansion/search_range.h"
@@ -207,6 +208,24 @@ TEST(SearchTest, AGridMayHaveFieldsOfOneArm) {
     arm { name: "b" tune { path: "optimizer.config.momentum" values: ["0.5", "0.9"] } })")
                              .value();
   EXPECT_THAT(Column(grid, 1), ElementsAre("", "0.5", "0.9"));
+}
+
+TEST(SearchTest, AStoredSweepWithLocalStepsKeepsItsIntervals) {
+  const auto intervals = [](const std::string& rest) {
+    const std::string base = absl::StrReplaceAll(
+        kBase, {{"workers: 4", "workers: 4 algorithm { name: 'diloco' config { local_steps: 7 } }"},
+                {R"(tune_metric: "train_loss")", ""}});
+    const std::string stored = absl::StrCat("# format_version: 6\n", base, rest);
+    const Expansion expansion = ExpandSweep(ParseSweep(stored, "f", {}).value()).value();
+    std::set<int> found;
+    for (const SweepRun& run : expansion.runs) found.insert(run.config.mixing().every_steps());
+    return found;
+  };
+  EXPECT_THAT(intervals("axis { path: 'algorithm.name' values: ['diloco', 'gossip'] }"),
+              ElementsAre(1, 7));
+  EXPECT_THAT(intervals("combine: RANDOM samples: 20 "
+                        "axis { path: 'algorithm.config.local_steps' min: 2 max: 3 }"),
+              ElementsAre(2, 3));
 }
 
 TEST(SearchTest, SaysWhatIsWrongWithASpace) {

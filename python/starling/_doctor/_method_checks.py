@@ -49,10 +49,19 @@ def shortened(recipe: str) -> dict[str, Any]:
     return settings
 
 
+def _demonstration_optimizer(recipe: str) -> dict[str, Any]:
+    """Returns settings that choose the recipe's optimizer and rate, which no script inherits."""
+    pattern = r'^optimizer +{ name: "(\w+)".* lr: ([\d.]+)'
+    found = re.search(pattern, _engine.recipes()[recipe], re.MULTILINE)
+    return {"optimizer.name": found[1], "optimizer.config.lr": float(found[2])} if found else {}
+
+
 def _make_optimizer(
     model: nn.Module, recipe: str, inner: torch.optim.Optimizer | None = None
 ) -> Optimizer:
     settings = {"mixing.timeout_seconds": _TIMEOUT_SECONDS, **shortened(recipe)}
+    if inner is None:
+        settings.update(_demonstration_optimizer(recipe))
     return Optimizer(model, recipe, inner, set=settings)
 
 
