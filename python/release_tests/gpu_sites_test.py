@@ -66,9 +66,9 @@ class GpuSitesTest(unittest.TestCase):
         settings = {"mixing.every_steps": every, "train.sync_seconds": 1e-9}  # always up
         returned, *survivors = Story("DataParallel", "diloco", 2, settings=settings).live()
         for shard, joiner in enumerate(returned):
-            made = [
-                step for step in range(max(joiner["log"]) + 1) if step % every in (0, every - 1)
-            ]
+            steps = range(max(joiner["log"]) + 1)
+            # The first two steps show how often the script steps its scheduler.
+            made = [step for step in steps if step < 2 or step % every in (0, every - 1)]
             for survivor in survivors:
                 self.assertEqual(list(survivor[shard]["log"]), made)
                 workers.assert_same(survivor[shard]["average"], joiner["average"], 0)
@@ -107,7 +107,8 @@ class WithoutGlooTest(unittest.TestCase):
         interface = "missing" if dist.get_rank() % 2 else "lo"
         with mock.patch.dict(os.environ, GLOO_SOCKET_IFNAME=interface):
             with self.assertRaisesRegex(starling.RunError, "GLOO_SOCKET_IFNAME"):
-                apis.started("Optimizer", "sparseloco", group=pair, set=settings)
+                loop = apis.started("DataParallel", "sparseloco", group=pair, set=settings)
+                workers.train(*loop[:2], range(1))
 
 
 if __name__ == "__main__":

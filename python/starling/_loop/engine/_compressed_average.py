@@ -10,6 +10,8 @@ from collections.abc import Callable
 import torch
 from torch.nn import functional
 
+from starling._gpu._packing import scalar
+
 _LEVELS = 3  # on each side of 0
 _BLOCK = 256
 _BLOCKS_AT_ONCE = 1 << 12
@@ -47,7 +49,7 @@ def _pack(differences: torch.Tensor, steps: torch.Tensor, bits: int) -> torch.Te
 
 def _unpack(words: torch.Tensor, bits: int, blocks: int, device: torch.device) -> torch.Tensor:
     codes = words.to(device, torch.int64)[:, None] >> _shifts(bits, device)
-    return codes.bitwise_and_((1 << bits) - 1).view(-1)[: blocks * _BLOCK].view(-1, _BLOCK)
+    return codes.bitwise_and_(scalar((1 << bits) - 1)).view(-1)[: blocks * _BLOCK].view(-1, _BLOCK)
 
 
 def average(x: torch.Tensor, anchor: torch.Tensor, workers: int, add_up: SumOverWorkers) -> None:
