@@ -69,7 +69,7 @@ class TreeTest(unittest.TestCase):
     def test_every_recipe_takes_part_and_says_how_it_was_checked(self):
         rows = [row for division in divisions.DIVISIONS for row in division.rows]
         there = {path.stem for path in rows[0].path.parent.iterdir()}
-        # The first has no gradients, and the second only restores an earlier release's rule.
+        # dssfn has no gradients.
         self.assertEqual({row.path.stem for row in rows}, there - {"dssfn"})
         self.assertTrue(all(map(definition.checked, rows)))
 
