@@ -18,6 +18,7 @@ import workers
 HERE = Path(__file__).absolute().parent
 # With the arguments of starling.Optimizer that CHANGELOG.md tells their scripts to add.
 RELEASES = {"0f58983e": {"broadcast_buffers": False}, "36e5f7e9": {}}
+SGD_OF_DILOCO = {"optimizer.name": "sgd", "optimizer.config.lr": 0.09}
 HAS_FSDP2 = torch.__version__ >= "2.6"  # It compares as a version.
 
 
@@ -51,6 +52,9 @@ class LoopsTest(unittest.TestCase):
             folder = f"{scratch}/{release}.loops"
             loop = types.SimpleNamespace(**runpy.run_path(f"{folder}/loop.py"))
             self.assertLessEqual({"diloco", "sparseloco", "gossip", "fsdp2_diloco"}, {*loop.CASES})
+            for name in "diloco_sgd", "fsdp2_diloco_sgd":
+                recipe, overrides, *rest = loop.CASES[name]
+                loop.CASES[name] = (recipe, {**overrides, **SGD_OF_DILOCO}, *rest)
             as_released = functools.partial(starling.Optimizer, **RELEASES[release])
             with mock.patch.object(starling, "Optimizer", as_released):
                 workers.run(4, lambda: [resume(loop, folder, name) for name in loop.CASES])

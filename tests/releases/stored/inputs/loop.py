@@ -13,19 +13,20 @@ from torch import nn
 # States are saved between two outer steps.
 BEFORE, AFTER = range(6), range(6, 13)
 OUTER = {"mixing.every_steps": 4}
+SGD = {**OUTER, "optimizer.name": "sgd", "optimizer.config.lr": 0.09}
 
 # The recipe, its overrides, whether AdamW is the inner optimizer, and what runs inside a worker.
 CASES = {
     "allreduce": ("allreduce", {}, True, None),
     "diloco": ("diloco", OUTER, True, None),
-    "diloco_sgd": ("diloco", OUTER, False, None),
+    "diloco_sgd": ("diloco", SGD, False, None),
     "streaming_diloco": ("streaming_diloco", OUTER, True, None),
     "sparseloco": ("sparseloco", OUTER, True, None),
     "gossip": ("gossip", {}, True, None),
     "gossip_adam": ("gossip", {"optimizer.name": "adam", "optimizer.config.lr": 0.01}, False, None),
     "ddp_diloco": ("diloco", OUTER, True, "ddp"),
     "fsdp2_diloco": ("diloco", OUTER, True, "fsdp2"),
-    "fsdp2_diloco_sgd": ("diloco", OUTER, False, "fsdp2"),
+    "fsdp2_diloco_sgd": ("diloco", SGD, False, "fsdp2"),
     "fsdp2_gossip": ("gossip", {}, True, "fsdp2"),
 }
 
