@@ -9,6 +9,7 @@
 #include "core/status.h"
 #include "experiments/sweep/expansion/field_value.h"
 #include "experiments/sweep/expansion/search_range.h"
+#include "experiments/sweep/origin.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 
@@ -215,8 +216,10 @@ TEST(SearchTest, AStoredSweepWithLocalStepsKeepsItsIntervals) {
     const std::string base = absl::StrReplaceAll(
         kBase, {{"workers: 4", "workers: 4 algorithm { name: 'diloco' config { local_steps: 7 } }"},
                 {R"(tune_metric: "train_loss")", ""}});
-    const std::string stored = absl::StrCat("# format_version: 6\n", base, rest);
-    const Expansion expansion = ExpandSweep(ParseSweep(stored, "f", {}).value()).value();
+    SweepOrigin origin;
+    origin.format = 6;
+    const Expansion expansion =
+        ExpandSweep(ParseSweep(base + rest, "f", {}, &origin).value()).value();
     std::set<int> found;
     for (const SweepRun& run : expansion.runs) found.insert(run.config.mixing().every_steps());
     return found;
