@@ -290,16 +290,17 @@ class Returning(nn.Linear):
 class Holding(nn.Linear):
     def __init__(self, other):
         super().__init__(5, 3)
-        self.other, self.steps = other, 0
+        # No number: restoring that counter would make the saved state the model's own.
+        self.other, self.tally = other, ""
 
     def get_extra_state(self):
-        return self.steps, self.other
+        return self.tally, self.other
 
     def set_extra_state(self, state):
-        self.steps, self.other = state
+        self.tally, self.other = state
 
     def forward(self, x):
-        self.steps += self.training
+        self.tally += "|" * self.training
         return super().forward(x)
 
 

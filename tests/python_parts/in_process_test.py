@@ -100,7 +100,8 @@ class InProcessTest(unittest.TestCase):
             (samples.Misshapes, "a tensor of shape"),
             (samples.FailsOnZeros, "ZeroDivisionError"),
         ]:
-            method = {"algorithm": kind(), "topology": "ring", "optimizer": "adam"}
+            adam = {**SGD, "name": "adam"}
+            method = {"algorithm": kind(), "topology": "ring", "optimizer": adam}
             if issubclass(kind, starling.Compressor):
                 method = {"algorithm": "allreduce", "mixing": {"compressor": kind()}}
             with self.subTest(kind.__name__):
