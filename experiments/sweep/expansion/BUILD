@@ -87,7 +87,6 @@ starling_test(
         ":search_range",
         "//core:status",
         "//experiments:smallest_run",
-        "//experiments/sweep:origin",
         "//experiments/sweep/launchers/local",
         "//optim/algorithms/allreduce",
         "//optim/algorithms/diloco",

@@ -9,7 +9,6 @@
 #include "core/status.h"
 #include "experiments/sweep/expansion/field_value.h"
 #include "experiments/sweep/expansion/search_range.h"
-#include "experiments/sweep/origin.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 
@@ -213,18 +212,16 @@ TEST(SearchTest, AGridMayHaveFieldsOfOneArm) {
 
 TEST(SearchTest, AStoredSweepWithLocalStepsKeepsItsIntervals) {
   const auto intervals = [](const std::string& rest) {
-    const std::string base = absl::StrReplaceAll(
-        kBase, {{"workers: 4", "workers: 4 algorithm { name: 'diloco' config { local_steps: 7 } }"},
-                {R"(tune_metric: "train_loss")", ""}});
-    SweepOrigin origin;
-    origin.format = 6;
-    const Expansion expansion =
-        ExpandSweep(ParseSweep(base + rest, "f", {}, &origin).value()).value();
+    constexpr char kSeven[] = "base { algorithm { name: 'local_sgd' config { local_steps: 7 } }";
+    const std::string base =
+        absl::StrReplaceAll(kBase, {{"base {", kSeven}, {R"(tune_metric: "train_loss")", ""}});
+    const std::string stored = absl::StrCat("# format_version: 6\n", base, rest);
+    const Expansion expansion = ExpandSweep(ParseSweep(stored, "f", {}).value()).value();
     std::set<int> found;
     for (const SweepRun& run : expansion.runs) found.insert(run.config.mixing().every_steps());
     return found;
   };
-  EXPECT_THAT(intervals("axis { path: 'algorithm.name' values: ['diloco', 'gossip'] }"),
+  EXPECT_THAT(intervals("axis { path: 'algorithm.name' values: ['local_sgd', 'gossip'] }"),
               ElementsAre(1, 7));
   EXPECT_THAT(intervals("combine: RANDOM samples: 20 "
                         "axis { path: 'algorithm.config.local_steps' min: 2 max: 3 }"),
