@@ -111,7 +111,10 @@ class OneJobTest(unittest.TestCase):
         makers = Counting, functools.partial(Counting, first_count=torch.tensor(0.0))
         for make, method in itertools.product(makers, ["allreduce", "diloco"]):
             model, optimizer = loaded(make)
-            train(model, optimizer, range(4))
+            for step in range(4):
+                optimizer.zero_grad()
+                loss(model, step, rank=0).backward()  # All-reduce needs equal optimizers.
+                optimizer.step()
             states = copy.deepcopy((model.state_dict(), optimizer.state_dict()))
             with told("steps() counts from 0, although"):
                 loop = wrap("DataParallel", model, optimizer, method)

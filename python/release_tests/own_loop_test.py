@@ -168,6 +168,8 @@ class Fsdp2Test(unittest.TestCase):
     def optimizer(model, case, **options):
         name, overrides, with_inner = case
         inner = torch.optim.AdamW(model.parameters(), 0.01) if with_inner else None
+        if inner is None:
+            overrides = {"optimizer.name": "sgd", "optimizer.config.lr": 0.09, **overrides}
         return starling.Optimizer(model, "methods/" + name, inner, set=overrides, **options)
 
     def test_four_processes_in_two_groups_equal_two_workers(self):

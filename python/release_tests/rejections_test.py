@@ -1,8 +1,8 @@
 """One site's bad batches spoil no other site's model, and people hear of them."""
 
 import functools
-import json
 import itertools
+import json
 import math
 import unittest
 import warnings

@@ -50,7 +50,10 @@ starling_library(
     ],
 )
 
-starling_library(name = "hashed_text", deps = [":removed_fields"])
+starling_library(
+    name = "hashed_text",
+    deps = [":removed_fields"],
+)
 
 starling_library(
     name = "upgrade",

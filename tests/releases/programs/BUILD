@@ -39,6 +39,9 @@ driver_test(
 
 package_test(
     name = "python_interface_test",
-    data = ["python.txt", "//python:adapters"],
+    data = [
+        "python.txt",
+        "//python:adapters",
+    ],
     program = False,
 )
