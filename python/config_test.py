@@ -5,7 +5,7 @@ import unittest
 
 import numpy
 import starling
-from starling import _config
+from starling._base import _config
 
 
 class Part:

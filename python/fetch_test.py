@@ -17,7 +17,8 @@ import zipfile
 from unittest import mock
 
 import starling
-from starling import _installation, fetch
+from starling import fetch
+from starling._base import _installation
 
 TEXT = "".join(f"line {i} of {i * i}\n" for i in range(300)).encode()
 FASHION = pathlib.Path("/usr/share/datasets/fashion-mnist")

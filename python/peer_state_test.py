@@ -10,7 +10,7 @@ import zipfile
 from unittest import mock
 
 import torch
-from starling._torch_internals import load_from_peer
+from starling._base._torch_internals import load_from_peer
 
 
 def saved(state, **options):

@@ -18,7 +18,7 @@ import xml.etree.ElementTree
 import numpy
 import starling
 import torch
-from starling import _config, _installation
+from starling._base import _config, _installation
 from starling._experiments import _program
 
 from tools import quick_start

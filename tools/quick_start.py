@@ -74,6 +74,6 @@ def warm(program: str) -> str:
 
 
 def warm_package(installation: Any) -> None:
-    """Makes the package start its program warm. `installation` is starling._installation."""
+    """Makes the package start its program warm. `installation` is starling._base._installation."""
     client = warm(*installation.command())
     installation.command = lambda: [client]

@@ -85,7 +85,7 @@ class FusedOptimizer : public Optimizer {
   // Returns whether RunPass shrinks x by its weight decay, and does not add that to the gradient.
   virtual bool decouples_decay() const { return false; }
 
-  // Returns what RunPass does, if python/starling/_gpu/_update_rules.py has it too.
+  // Returns what RunPass does, if python/starling/_base/gpu/_update_rules.py has it too.
   virtual std::optional<NamedRule> RuleOf(double /*lr*/, double /*weight_decay*/) const {
     return std::nullopt;
   }

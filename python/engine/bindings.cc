@@ -29,7 +29,7 @@ void RaiseIfError(const absl::Status& status) {
   // A message may quote bytes of a file that are no UTF-8.
   const py::object text =
       py::bytes(std::string(status.message())).attr("decode")("utf-8", "replace");
-  PyErr_SetObject(py::module_::import("starling._errors").attr(kind).ptr(), text.ptr());
+  PyErr_SetObject(py::module_::import("starling._base._errors").attr(kind).ptr(), text.ptr());
   throw py::error_already_set();
 }
 

@@ -50,7 +50,7 @@ class PythonVisitor final : public StateVisitor {
 };
 
 py::object DeviceFunction(const char* name) {
-  return py::module_::import("starling._gpu._device").attr(name);
+  return py::module_::import("starling._base.gpu._device").attr(name);
 }
 
 absl::StatusOr<void*> AllocateBy(const char* function, int64_t bytes) {

@@ -1,4 +1,4 @@
-// Python bindings of the choice of method="auto", for starling/_loop/auto/_choice.py.
+// Python bindings of the choice of method="auto", for starling/_auto/_choice.py.
 #include <pybind11/stl.h>
 
 #include <cstdint>

@@ -12,7 +12,7 @@ import unittest
 import starling
 import torch
 import workers
-from starling import _config, _installation
+from starling._base import _config, _installation
 from torch import nn
 
 # The sizes are far enough apart that a megabyte or two of Python's own is no tenth of a copy.

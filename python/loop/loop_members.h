@@ -1,4 +1,4 @@
-// Elastic membership for a user's training loop (starling/_loop/engine/_elastic_membership.py).
+// Elastic membership for a user's training loop (starling/_method/engine/_elastic_membership.py).
 #ifndef PYTHON_LOOP_LOOP_MEMBERS_H_
 #define PYTHON_LOOP_LOOP_MEMBERS_H_
 

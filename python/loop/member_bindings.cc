@@ -1,4 +1,4 @@
-// Python bindings of elastic membership, for starling/_loop/engine/_elastic_membership.py.
+// Python bindings of elastic membership, for starling/_method/engine/_elastic_membership.py.
 #include <pybind11/stl.h>
 
 #include <cstdint>
@@ -45,7 +45,7 @@ bool SetOriginText(MembershipAgent& agent, std::string text) {
   return parses;
 }
 
-// An adapter for Python's StateTransfer (starling/_loop/checkpoints/_state_transfer.py).
+// An adapter for Python's StateTransfer (starling/_method/_state_transfer.py).
 class PythonStateTransfer final : public ElasticWorker::Loop {
  public:
   explicit PythonStateTransfer(py::handle loop) : loop_(loop) {}
@@ -95,7 +95,7 @@ class PythonStateTransfer final : public ElasticWorker::Loop {
   const py::handle loop_;
 };
 
-// An adapter for Python's PreemptionHandler (starling/_loop/engine/_preemption.py). A signal's
+// An adapter for Python's PreemptionHandler (starling/_method/engine/_preemption.py). A signal's
 // handler may raise in any call into Python. Unlike InPython, this lets the engine finish its step
 // then.
 class PythonPreemptionHandler {

@@ -52,7 +52,7 @@ struct LoopMethod {
 
   // train.sync_seconds. The config lacks it, because the steps that mix stay those of every_steps,
   // and a worker whose time is up skips ahead to the next one
-  // (starling/_loop/stepping/_timed_interval.py).
+  // (starling/_stepping/_timed_interval.py).
   std::optional<double> sync_seconds;
 };
 

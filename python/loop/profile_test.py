@@ -15,9 +15,9 @@ from unittest import mock
 import starling
 import torch
 import torch.distributed as dist
-from starling import _installation
+from starling._base import _installation
 from starling._comm import _timeline
-from starling._loop.profiling import _link_rates, _profile
+from starling._profiling import _link_rates, _profile
 from workers import assert_same, net, on, own_sgd, train
 
 from tools import quick_start

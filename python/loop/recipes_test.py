@@ -10,7 +10,7 @@ import starling
 import torch
 import torch.distributed as dist
 import workers
-from starling import _installation
+from starling._base import _installation
 from starling._experiments import _safetensors
 
 from tools import quick_start

@@ -1,5 +1,5 @@
-// The signal handler of a DataLoader's workers (starling/_loader_workers.py). Python's own handlers
-// cannot see who has sent a signal.
+// The signal handler of a DataLoader's workers (starling/_base/_loader_workers.py). Python's own
+// handlers cannot see who has sent a signal.
 #include <sys/prctl.h>
 #include <unistd.h>
 

@@ -147,7 +147,7 @@ class TorchKernels : public CompressorKernels {
   const std::string add_decoded_;
 };
 
-// Adds the operations of one_bit that span tensors (starling/_gpu/_one_bit.py).
+// Adds the operations of one_bit that span tensors (starling/_base/gpu/_one_bit.py).
 class OneBitTorchKernels final : public TorchKernels, public KernelsAcrossTensors {
  public:
   explicit OneBitTorchKernels(const std::string& config)

@@ -1,5 +1,5 @@
-// A Device whose memory and operations are torch's (starling/_gpu/_device.py), so that algorithms
-// run on GPUs without CUDA code of ours. All work goes to torch's current stream.
+// A Device whose memory and operations are torch's (starling/_base/gpu/_device.py), so that
+// algorithms run on GPUs without CUDA code of ours. All work goes to torch's current stream.
 #ifndef PYTHON_LOOP_TORCH_DEVICE_H_
 #define PYTHON_LOOP_TORCH_DEVICE_H_
 
@@ -30,8 +30,8 @@ struct TorchOperations {
 // Makes it this process's device. FAILED_PRECONDITION if the process has another one.
 absl::Status UseTorchDevice(const TorchOperations& operations);
 
-// Returns a resolved compressor in torch's operations (starling/_gpu/_compressors.py), or null if
-// it or one inside it is not built in. The device must be in use.
+// Returns a resolved compressor in torch's operations (starling/_base/gpu/_compressors.py), or null
+// if it or one inside it is not built in. The device must be in use.
 std::unique_ptr<CompressorKernels> TorchKernelsOf(const PluginRef& compressor);
 
 }  // namespace starling

@@ -1,4 +1,5 @@
-// Lets the installed command (python/starling/_installation.py) tell the program about its parts.
+// Lets the installed command (python/starling/_base/_installation.py) tell the program about its
+// parts.
 #include <memory>
 
 #include "absl/status/status.h"

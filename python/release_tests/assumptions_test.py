@@ -181,7 +181,7 @@ class ReferencesTest(unittest.TestCase):
     @on(2)
     def test_an_optimizer_of_a_part_leaves_no_second_copy(self):
         model = starling.DataParallel(net(), **METHODS["diloco"])
-        storages = starling._loop.model._flat_buffers._storages
+        storages = starling._model._flat_buffers._storages
         (whole,) = storages.keys()
         with told(None):
             train(model, adamw(model.module[0]), range(2))

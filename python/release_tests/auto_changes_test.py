@@ -12,8 +12,8 @@ import torch
 import workers
 from auto_sites_test import Script, at_site, at_two_sites
 from fake_times import STEP_MS, pretend, shorten_windows
-from starling._loop.auto._window import TimingWindow
-from starling._loop.engine._schedule import Hysteresis
+from starling._auto._window import TimingWindow
+from starling._method.engine._schedule import Hysteresis
 from workers import assert_same, on
 
 

@@ -13,17 +13,17 @@ import apis  # noqa: F401 (It finds `workers`.)
 import starling
 import torch
 from staged_jobs import on_nodes_of, printed
-from starling._gpu import _instants
-from starling._loop.auto import _probe, _review, _spans, _timing, _window
-from starling._loop.auto._choice import TimeShares
-from starling._loop.engine._session import Session
-from starling._loop.engine._stepper import Stepper
-from starling._loop.lanes._executor import THREAD_NAME
-from starling._loop.model import _script_time
-from starling._loop.model._background_thread_clock import BackgroundThreadClock
-from starling._loop.replicas import _wait_meter
-from starling._loop.replicas._buckets import Bucket
-from starling._loop.replicas._finite_check import FiniteCheck
+from starling._auto import _probe, _review, _spans, _timing, _window
+from starling._auto._choice import TimeShares
+from starling._base.gpu import _instants
+from starling._ddp import _wait_meter
+from starling._ddp._buckets import Bucket
+from starling._ddp._finite_check import FiniteCheck
+from starling._method.engine._session import Session
+from starling._method.engine._stepper import Stepper
+from starling._method.lanes._executor import THREAD_NAME
+from starling._model import _script_time
+from starling._model._background_thread_clock import BackgroundThreadClock
 from torch import nn
 from workers import on
 

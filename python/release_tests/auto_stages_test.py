@@ -28,7 +28,7 @@ from staged_jobs import (
     started,
     wide_net,
 )
-from starling._loop.auto import _probe, _stages
+from starling._auto import _probe, _stages
 from torch.distributed.algorithms.ddp_comm_hooks.default_hooks import bf16_compress_hook
 from torch.distributed.checkpoint.state_dict import (
     StateDictOptions,

@@ -8,15 +8,15 @@ from unittest import mock
 import apis  # noqa: F401 (It finds `workers`.)
 import starling
 import torch
+from starling._auto import _report, _review, _spans, _timing, _turn_costs, _window
+from starling._auto._choice import Job, LocalSteps, Measurement
+from starling._auto._worker_times import WorkerTimes
+from starling._base.gpu import _instants
 from starling._comm import _waits
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
-from starling._gpu import _instants
-from starling._loop.auto import _report, _review, _spans, _timing, _turn_costs, _window
-from starling._loop.auto._choice import Job, LocalSteps, Measurement
-from starling._loop.auto._worker_times import WorkerTimes
-from starling._loop.engine._schedule import AutoSchedule, Choice
-from starling._loop.engine._session import Session
-from starling._loop.engine._stepper import Stepper
+from starling._method.engine._schedule import AutoSchedule, Choice
+from starling._method.engine._session import Session
+from starling._method.engine._stepper import Stepper
 from torch import nn
 from workers import on
 

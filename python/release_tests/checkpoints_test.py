@@ -13,8 +13,8 @@ import torch
 import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
 from apis import APIS, Centred, Loop, adamw, told, wrap
-from starling._loop.checkpoints._saved_state import without_record
-from starling._loop.model import _parameters
+from starling._checkpoints._saved_state import without_record
+from starling._model import _parameters
 from torch.distributed.checkpoint.default_planner import create_default_local_load_plan
 from torch.distributed.checkpoint.state_dict import (
     StateDictOptions,

@@ -10,7 +10,7 @@ import starling
 from combination_jobs import Job
 from guide_pages import DOCS
 from starling import _engine
-from starling._doctor._method_checks import shortened
+from starling._cli.doctor._method_checks import shortened
 
 sys.path.insert(0, str(DOCS / "methods"))
 

@@ -7,7 +7,7 @@ from unittest import mock
 import apis
 import torch
 import torch.distributed as dist
-from starling._loop.engine import _compressed_average
+from starling._method.engine import _compressed_average
 from torch import nn
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import fully_shard

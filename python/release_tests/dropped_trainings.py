@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable
 
 import torch.distributed as dist
-from starling._loop.engine._session import Session
+from starling._method.engine._session import Session
 
 
 def live_sessions() -> int:

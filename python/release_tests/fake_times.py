@@ -1,10 +1,10 @@
 """Replaces the measurements of method="auto" in this process, so that its choice is known."""
 
-from starling._loop.auto import _probe, _window
-from starling._loop.auto._choice import TimeShares
-from starling._loop.auto._timing import StepTimer
-from starling._loop.auto._worker_times import WorkerTimes
-from starling._loop.replicas._wait_meter import StepTimes, WaitMeter
+from starling._auto import _probe, _window
+from starling._auto._choice import TimeShares
+from starling._auto._timing import StepTimer
+from starling._auto._worker_times import WorkerTimes
+from starling._ddp._wait_meter import StepTimes, WaitMeter
 
 STEP_MS = 100.0
 _measure = StepTimer._of_process

@@ -22,7 +22,7 @@ from framework_jobs import BATCH, DECAY, EVERY, LR, PER_STEP, Job, Model, X, as_
 from framework_site_cases import FRAMEWORKS, PAUSE, PROCESSES, TRAINERS, at_both, in_each, tiny_gpt
 from lightning.pytorch.utilities.exceptions import SIGTERMException
 from site_jobs import is_said, say, sites, until
-from starling._loop.engine._session import Session
+from starling._method.engine._session import Session
 from transformers import AutoModelForCausalLM
 from trl import SFTConfig, SFTTrainer
 

@@ -13,8 +13,8 @@ import gpus
 import starling
 import torch
 import torch.distributed as dist
+from starling._base.gpu import _compressors, _device
 from starling._comm import _process_group_communicator
-from starling._gpu import _compressors, _device
 from torch import nn
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import fully_shard

@@ -11,7 +11,7 @@ import gpus
 import starling
 import torch
 import torch.distributed as dist
-from starling._gpu import _compressors, _device
+from starling._base.gpu import _compressors, _device
 from torch import nn
 from workers import flat, groups, net, on, run, train
 

@@ -21,8 +21,8 @@ import faulty_gpus
 import torch
 import torch.distributed as dist
 from starling._cli import _gpu_doctor
-from starling._doctor import _auto_checks, _partner, _report, _site_run, _sync_timing
-from starling._doctor._loopback import Loopback
+from starling._cli.doctor import _auto_checks, _partner, _report, _site_run, _sync_timing
+from starling._cli.doctor._loopback import Loopback
 from starling._loop._outer_state_handle import OuterStateHandle
 from starling._loop._prediction import PlannedJob
 from workers import device, on
@@ -203,7 +203,9 @@ class ReportTest(unittest.TestCase):
         for word in [*private, socket.gethostname(), getpass.getuser(), " /"]:
             self.assertNotIn(word, ended.pasted)
         self.assertIn("NCCL_COMM_ID=... NCCL_P2P_DISABLE=1", ended.pasted)
-        self.assertRegex(ended.pasted, r"state_move +running\nerror: OSError in _doctor/\w+.py:\d+")
+        self.assertRegex(
+            ended.pasted, r"state_move +running\nerror: OSError in _cli/doctor/\w+.py:\d+"
+        )
 
 
 class PredictionTest(unittest.TestCase):

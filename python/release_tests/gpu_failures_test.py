@@ -13,7 +13,7 @@ import starling
 import torch
 import torch.distributed as dist
 from apis import APIS, adamw, started, wrap
-from starling import _torch_internals
+from starling._base import _torch_internals
 from starling._comm import _process_group_communicator, _watchdog
 from torch.distributed.device_mesh import DeviceMesh
 from torch.distributed.fsdp import fully_shard

@@ -21,11 +21,11 @@ import torch
 import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
 import workers
-from starling import _torch_internals
+from starling._base import _torch_internals
+from starling._base.gpu import _compressors, _device, _peaks, _pieces
 from starling._comm import _process_group_communicator, _worker_mesh
-from starling._gpu import _compressors, _device, _peaks, _pieces
-from starling._loop.engine._model_sync import ModelSync
-from starling._loop.model._parameters import checksum
+from starling._method.engine._model_sync import ModelSync
+from starling._model._parameters import checksum
 from torch import nn
 from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
 from torch.distributed.device_mesh import init_device_mesh

@@ -20,9 +20,9 @@ import torch
 import torch.distributed as dist
 from apis import APIS, Centred, adamw, told, wrap
 from starling import _engine
+from starling._base.gpu import _device
+from starling._cli.doctor._method_checks import shortened
 from starling._comm import _process_group_communicator
-from starling._doctor._method_checks import shortened
-from starling._gpu import _device
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import fully_shard
 from workers import assert_same, flat, loss, net, on, train

@@ -16,8 +16,8 @@ import starling
 import start_traffic
 import torch
 import torch.distributed as dist
-from starling._doctor._loopback import steps_without_average
-from starling._doctor._method_checks import HOST_BYTES
+from starling._cli.doctor._loopback import steps_without_average
+from starling._cli.doctor._method_checks import HOST_BYTES
 from starling._loop._handle import TrainingHandle
 from torch import nn
 

@@ -15,8 +15,8 @@ import unequal_sites
 import workers
 from fake_times import pretend
 from site_story import Story, check_survivors
-from starling._gpu import _compressors
-from starling._loop.auto._timing import StepTimer
+from starling._auto._timing import StepTimer
+from starling._base.gpu import _compressors
 from torch.distributed.device_mesh import init_device_mesh
 
 

@@ -22,10 +22,10 @@ import torch.distributed as dist
 import workers
 from fake_times import pretend
 from full_gpus import MEGABYTE, allocate, save_alone_beside_full_caches
+from starling._base.gpu import _compressors, _device
 from starling._cli import _gpu_doctor
-from starling._doctor._loopback import steps_without_average
-from starling._gpu import _compressors, _device
-from starling._loop.engine._session import Session
+from starling._cli.doctor._loopback import steps_without_average
+from starling._method.engine._session import Session
 from sync_counts import Setup, count, gpt2, tiny_llama
 from torch import nn
 

@@ -14,7 +14,7 @@ import starling
 import torch
 import torch.distributed as dist
 from apis import told
-from starling._loop.auto._spans import Span, Timestamp
+from starling._auto._spans import Span, Timestamp
 from torch import nn
 from workers import on, run
 

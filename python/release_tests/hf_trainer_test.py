@@ -21,7 +21,7 @@ import torch.distributed as dist
 import transformers
 import trl
 from starling._loop._handle import TrainingHandle
-from starling._loop.engine._session import Session
+from starling._method.engine._session import Session
 from transformers import GPT2Config, GPT2LMHeadModel
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]

@@ -18,7 +18,7 @@ import unequal_sites
 from apis import EVERY, adamw, wrap
 from site_jobs import is_said, say, until
 from site_story import Story, check_survivors
-from starling._doctor._method_checks import shortened
+from starling._cli.doctor._method_checks import shortened
 from torch import nn
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import fully_shard

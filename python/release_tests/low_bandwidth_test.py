@@ -16,8 +16,8 @@ import torch
 import torch.distributed as dist
 from apis import APIS, told
 from fake_times import pretend
-from starling._loop.engine._schedule import Choice
-from starling._loop.engine._session import Session
+from starling._method.engine._schedule import Choice
+from starling._method.engine._session import Session
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import fully_shard
 from workers import assert_same, flat, loss, mean, net, on, train

@@ -4,7 +4,7 @@ import collections
 import copy
 import unittest
 
-from starling import _nested
+from starling._base import _nested
 
 
 def numbers_in(value):

@@ -8,7 +8,7 @@ import torch
 import torch.distributed as dist
 import torch.nn.functional as F
 from apis import told
-from starling._loop.model import _embeddings
+from starling._model import _embeddings
 from torch import nn
 from workers import assert_same, mean, on
 

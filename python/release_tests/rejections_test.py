@@ -14,7 +14,7 @@ import torch
 import torch.distributed as dist
 from auto_sites_test import at_two_sites
 from site_jobs import is_said, say, until
-from starling._loop.engine._preemption import PreemptionHandler
+from starling._method.engine._preemption import PreemptionHandler
 from torch import nn
 from workers import assert_same, flat, mean, on
 

@@ -12,7 +12,7 @@ import starling
 import torch
 import torch.distributed as dist
 from apis import APIS, told
-from starling._loop.model._inner_optimizer import InnerOptimizer
+from starling._model._inner_optimizer import InnerOptimizer
 from torch import nn
 from torch.distributed.device_mesh import init_device_mesh
 from workers import assert_same, flat, net, on, train

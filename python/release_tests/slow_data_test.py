@@ -7,7 +7,7 @@ from unittest import mock
 import fake_times
 from framework_jobs import Job
 from framework_site_cases import TRAINERS, at_both, in_each
-from starling._loop.auto import _reading, _spans, _timing, _window
+from starling._auto import _reading, _spans, _timing, _window
 from torch.utils.data._utils.fetch import _MapDatasetFetcher
 
 STEPS = 100

@@ -13,8 +13,8 @@ from fake_times import pretend
 from framework_jobs import BATCH, PER_STEP, Job
 from framework_site_cases import FRAMEWORKS, PROCESSES, at_both, in_each
 from site_jobs import sites
-from starling._sites._epoch_split import EpochSplit
-from starling._sites._sampler import EpochBatchSampler
+from starling._frameworks.sites._epoch_split import EpochSplit
+from starling._frameworks.sites._sampler import EpochBatchSampler
 from workers import net, on, own_sgd, train
 
 EXAMPLES = 36

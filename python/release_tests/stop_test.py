@@ -12,7 +12,7 @@ import site_jobs
 import starling
 import torch.distributed as dist
 from apis import APIS, METHODS, adamw, started, told, wrap
-from starling import _torch_internals
+from starling._base import _torch_internals
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import fully_shard
 from workers import assert_same, loss, net, on, train

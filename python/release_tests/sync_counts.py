@@ -13,8 +13,8 @@ import gpus
 import site_jobs
 import starling
 import torch
-from starling._doctor._loopback import steps_without_average
-from starling._gpu import _compressors, _device
+from starling._base.gpu import _compressors, _device
+from starling._cli.doctor._loopback import steps_without_average
 from torch import nn
 from torch.distributed.fsdp import fully_shard
 

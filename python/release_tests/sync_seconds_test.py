@@ -10,7 +10,7 @@ import site_jobs
 import starling
 import torch
 import torch.distributed as dist
-from starling._loop.stepping import _timed_interval
+from starling._stepping import _timed_interval
 from torch.distributed.fsdp import fully_shard
 from torch.optim import lr_scheduler
 from workers import assert_same, flat, loss, net, on

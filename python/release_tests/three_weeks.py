@@ -26,7 +26,7 @@ import unreliable_relay
 import workers
 from framework_jobs import as_under_torchrun
 from site_jobs import is_said, say, until
-from starling._loop.auto import _window
+from starling._auto import _window
 from transformers.trainer_utils import get_last_checkpoint
 
 _WIDTH = 128

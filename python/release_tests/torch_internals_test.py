@@ -19,7 +19,7 @@ import starling.lightning
 import torch
 import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
-from starling import _torch_internals as internals
+from starling._base import _torch_internals as internals
 from torch import nn
 from torch.distributed.algorithms._checkpoint.checkpoint_wrapper import checkpoint_wrapper
 from torch.distributed.checkpoint import state_dict

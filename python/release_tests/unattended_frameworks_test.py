@@ -17,7 +17,7 @@ from framework_jobs import EVALUATES, Job, Model, as_under_torchrun
 from framework_site_cases import TRAINERS, at_both, in_each
 from site_jobs import sites
 from starling._frameworks._hf_checkpoint_choice import CheckpointChoice
-from starling._loop.engine._session import Session
+from starling._method.engine._session import Session
 from workers import assert_same, flat, mean, net, on, train
 
 

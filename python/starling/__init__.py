@@ -3,7 +3,7 @@
 import importlib
 from typing import Any
 
-from starling._errors import ConfigError, Error, RunError
+from starling._base._errors import ConfigError, Error, RunError
 from starling._stored import _moved
 
 # Public names and their modules, which are imported on first use because torch and pandas take
@@ -21,7 +21,7 @@ _MODULES: dict[str, str] = {
     "Optimizer": "_loop._optimizer",
     "Partition": "_plugins._parts",
     "Run": "results",
-    "Sampler": "_sites._sampler",
+    "Sampler": "_frameworks.sites._sampler",
     "Sweep": "results",
     "Topology": "_plugins._parts",
     "Worker": "_plugins._worker",

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from typing import Any, TypedDict, Unpack
 
-from starling._engine_callbacks import ReplicaGroup, TransferCallbacks, Transport, WaitCallbacks
+from starling._base._engine_callbacks import ReplicaGroup, TransferCallbacks, Transport, WaitCallbacks
 
 _Buffer = tuple[int, int, str]  # address, number of elements, and type
 
@@ -180,7 +180,7 @@ class MethodPrediction:
     is_extrapolated: bool
     timetable: IntervalChoice | None
 
-# A job, a recipe and a model are the records of starling/_loop/auto/_choice.py.
+# A job, a recipe and a model are the records of starling/_auto/_choice.py.
 class Candidate:
     """A method among which choose_method chooses."""
 

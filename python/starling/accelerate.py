@@ -5,20 +5,20 @@ from typing import TYPE_CHECKING, Any
 
 import torch
 
-from starling import _config, _torch_internals
+from starling._base import _config, _torch_internals
+from starling._base._errors import ConfigError
 from starling._comm import _worker_mesh
 from starling._comm._terms import Term
-from starling._errors import ConfigError
 from starling._frameworks import _accelerate_fsdp
 from starling._frameworks._accelerate_checkpoints import (
     checkpoint_each_shard,
     checkpoint_each_worker,
 )
 from starling._frameworks._accelerator import in_place_of_ddp, warn_if_dispatched
+from starling._frameworks.sites import _loaders
+from starling._frameworks.sites._site import Site
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
-from starling._sites import _loaders
-from starling._sites._site import Site
 
 if TYPE_CHECKING:
     from accelerate import Accelerator

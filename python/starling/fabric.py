@@ -10,14 +10,15 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch.utils.data import DataLoader
 
-from starling import _config, _torch_internals, _worker_files
-from starling._errors import ConfigError
+from starling._base import _config, _torch_internals
+from starling._base._errors import ConfigError
+from starling._frameworks import _worker_files
 from starling._frameworks._snapshot import snapshot
+from starling._frameworks.sites import _loaders
+from starling._frameworks.sites._sampler import check_count
+from starling._frameworks.sites._site import Site, to_average_for_saving
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
-from starling._sites import _loaders
-from starling._sites._sampler import check_count
-from starling._sites._site import Site, to_average_for_saving
 
 try:
     from lightning.fabric.strategies import DDPStrategy

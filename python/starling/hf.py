@@ -10,21 +10,21 @@ import torch
 import transformers
 from transformers.trainer_utils import get_last_checkpoint
 
-from starling import _config, _loader_workers, _torch_internals, _worker_files
+from starling._base import _config, _loader_workers, _torch_internals
+from starling._base._errors import ConfigError
 from starling._comm._node_group import group_of_node
 from starling._comm._script_collectives import leave_to_adapter, warn_of_option
-from starling._errors import ConfigError
-from starling._frameworks import _accelerate_fsdp, _hf_checkpoints
+from starling._frameworks import _accelerate_fsdp, _hf_checkpoints, _worker_files
 from starling._frameworks._accelerator import averaged_for, in_place_of_ddp, warn_if_dispatched
 from starling._frameworks._callback_edits import EditGuard, FinalEdits
 from starling._frameworks._hf_checkpoint_choice import CheckpointChoice
 from starling._frameworks._hf_site_loop import LAUNCH_ADVICE, NO_FOLDER, TrainerSiteLoop
 from starling._frameworks._shard_files import ShardFiles, plain_optimizers
+from starling._frameworks.sites._elastic_loop import refuse
+from starling._frameworks.sites._site import Site
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle, declare_timeout, unwrapped_optimizer
 from starling._loop._optimizer import Optimizer
-from starling._sites._elastic_loop import refuse
-from starling._sites._site import Site
 
 if TYPE_CHECKING:
     from torch.utils.data import DataLoader

@@ -9,15 +9,16 @@ from typing import TYPE_CHECKING, Any, cast
 import torch
 from torch.distributed.device_mesh import init_device_mesh
 
-from starling import _config, _torch_internals, _worker_files
-from starling._errors import ConfigError
+from starling._base import _config, _torch_internals
+from starling._base._errors import ConfigError
+from starling._frameworks import _worker_files
 from starling._frameworks._lightning_package import pl
 from starling._frameworks._lightning_strategy import MethodStrategy
 from starling._frameworks._shard_files import ShardFiles, plain_optimizers
+from starling._frameworks.sites._sampler import check_count
+from starling._frameworks.sites._site import Site
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
-from starling._sites._sampler import check_count
-from starling._sites._site import Site
 from starling._stored import _lightning_files
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
-from starling._errors import ConfigError, Error, RunError
+from starling._base._errors import ConfigError, Error, RunError
 from starling._experiments import _drawing, _program
 
 if TYPE_CHECKING:

@@ -8,9 +8,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from starling import _config
-from starling._config import Config, Overrides
-from starling._errors import ConfigError, RunError
+from starling._base import _config
+from starling._base._config import Config, Overrides
+from starling._base._errors import ConfigError, RunError
 from starling._experiments import _program
 from starling.results import Arms, Run, StrPath, Sweep, load
 

@@ -4,8 +4,9 @@ import operator
 import re
 from typing import TYPE_CHECKING, Any
 
-from starling import _config, _engine
-from starling._errors import ConfigError
+from starling import _engine
+from starling._base import _config
+from starling._base._errors import ConfigError
 
 if TYPE_CHECKING:
     import numpy

@@ -85,7 +85,7 @@ TORCH_ON_HOST_CARD = """
 import contextlib
 import ctypes
 
-from starling._gpu import _device
+from starling._base.gpu import _device
 from starling._plugins import _vectors
 
 class OnHostCard(_vectors.Vectors):

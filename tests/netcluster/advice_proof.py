@@ -13,7 +13,7 @@ import unittest
 from pathlib import Path
 from statistics import mean
 
-from starling import _installation
+from starling._base import _installation
 
 HERE = Path(__file__).parent
 PROFILED_MBIT = 200

@@ -15,7 +15,7 @@ from unittest import mock
 import numpy
 import starling
 import stateful
-from starling import _config, _installation
+from starling._base import _config, _installation
 from support import LR, STEPS, place_of, samples, signed, tracked, tracking
 
 from tools import quick_start

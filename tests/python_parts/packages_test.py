@@ -12,7 +12,7 @@ from typing import Any
 from unittest import mock
 
 import starling
-from starling import _installation
+from starling._base import _installation
 from starling._experiments import _program
 
 from tools import quick_start

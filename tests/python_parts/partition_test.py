@@ -14,7 +14,7 @@ import numpy
 import partitions
 import starling
 import torch
-from starling import _installation
+from starling._base import _installation
 from starling._plugins import _adapters
 
 from tools import quick_start

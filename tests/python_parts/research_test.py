@@ -13,7 +13,7 @@ import numpy
 import starling
 import torch
 from directed import PushSum, RareMomentum
-from starling import _config, _installation
+from starling._base import _config, _installation
 from support import LR, STEPS, demuon, gradient, samples
 
 from tools import quick_start

@@ -7,7 +7,7 @@ import unittest
 import seeing
 import starling
 import torch
-from starling import _config, _installation
+from starling._base import _config, _installation
 
 from tools import quick_start
 

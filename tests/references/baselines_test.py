@@ -18,7 +18,8 @@ import starling
 import torch
 import torch.distributed as dist
 import workers
-from starling import _config, _installation, methods
+from starling import methods
+from starling._base import _config, _installation
 from starling._experiments import _safetensors
 
 from tools import quick_start

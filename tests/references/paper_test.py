@@ -8,7 +8,7 @@ import tempfile
 import unittest
 
 import starling
-from starling import _installation
+from starling._base import _installation
 
 from tools import quick_start
 

@@ -5,7 +5,7 @@ import os
 import sys
 from pathlib import Path
 
-from starling import _installation
+from starling._base import _installation
 
 
 def _is_copy(target: Path, content: bytes) -> bool:

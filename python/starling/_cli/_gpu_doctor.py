@@ -14,13 +14,13 @@ import torch
 import torch.distributed as dist
 
 from starling import _engine
+from starling._base._errors import Error
 from starling._cli import _sync_estimate
-from starling._doctor import _auto_checks, _report
-from starling._doctor._loopback import Loopback
-from starling._doctor._method_checks import check_methods
-from starling._doctor._report import Log, Report
-from starling._doctor._sync_timing import time_synchronization
-from starling._errors import Error
+from starling._cli.doctor import _auto_checks, _report
+from starling._cli.doctor._loopback import Loopback
+from starling._cli.doctor._method_checks import check_methods
+from starling._cli.doctor._report import Log, Report
+from starling._cli.doctor._sync_timing import time_synchronization
 from starling._loop._prediction import PlannedJob, predict
 
 

@@ -10,9 +10,9 @@ import signal
 import sys
 from typing import NoReturn
 
-from starling import _installation
+from starling._base import _installation
+from starling._base._errors import Error
 from starling._cli import _examples, _optional_parts
-from starling._errors import Error
 
 # What core/python/interpreter.cc sets in an interpreter of its own.
 _SETTINGS = {"PYTHONHASHSEED": "0", "PYTHONUNBUFFERED": "1", "PYTHONDONTWRITEBYTECODE": "1"}

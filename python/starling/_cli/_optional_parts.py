@@ -26,8 +26,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from starling import _installation
-from starling._errors import Error
+from starling._base import _installation
+from starling._base._errors import Error
 
 _CONTENTS = {
     "torch": "the models on LibTorch, also `python` and `torchscript`",

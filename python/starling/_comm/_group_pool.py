@@ -5,7 +5,7 @@ from collections.abc import Callable, Hashable
 
 import torch.distributed as dist
 
-from starling import _torch_internals
+from starling._base import _torch_internals
 from starling._comm import _stream_timeouts
 from starling._comm._watchdog import CommProgress
 from starling._comm._worker_mesh import WorkerMesh

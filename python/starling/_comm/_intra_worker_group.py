@@ -12,12 +12,12 @@ import numpy
 import torch
 import torch.distributed as dist
 
-from starling import _torch_internals
+from starling._base import _torch_internals
+from starling._base._errors import Error, RunError
+from starling._base.gpu import _device
+from starling._base.gpu._pieces import pieces
 from starling._comm import _gloo_threads, _waits
 from starling._comm._worker_mesh import WorkerMesh
-from starling._errors import Error, RunError
-from starling._gpu import _device
-from starling._gpu._pieces import pieces
 
 _T = TypeVar("_T")
 

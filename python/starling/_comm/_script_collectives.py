@@ -9,7 +9,7 @@ import types
 
 import torch.distributed as dist
 
-from starling import _torch_internals, _warnings
+from starling._base import _torch_internals, _warnings
 from starling._comm import _worker_mesh
 from starling._comm._worker_mesh import WorkerMesh
 

@@ -11,11 +11,11 @@ import weakref
 import torch
 import torch.distributed as dist
 
-from starling import _torch_internals
+from starling._base import _torch_internals
+from starling._base._errors import RunError
 from starling._comm._store import poll, with_timeout
 from starling._comm._watchdog import CommProgress
 from starling._comm._worker_mesh import groups_of_script, ranks_of
-from starling._errors import RunError
 
 
 class ScriptGroupTimeouts:

@@ -13,9 +13,9 @@ import threading
 
 import torch.distributed as dist
 
+from starling._base._errors import RunError
 from starling._comm._store import JobStore, poll, with_timeout
 from starling._comm._worker_mesh import WorkerMesh
-from starling._errors import RunError
 
 _TICK_SECONDS = 0.2
 _POSITIONS_PER_JOIN = 1 << 48

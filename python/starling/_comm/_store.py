@@ -17,7 +17,7 @@ from typing import TypeVar
 
 import torch.distributed as dist
 
-from starling import _torch_internals
+from starling._base import _torch_internals
 
 _T = TypeVar("_T")
 

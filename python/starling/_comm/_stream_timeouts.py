@@ -16,10 +16,10 @@ from typing import NamedTuple
 import torch
 import torch.distributed as dist
 
-from starling import _torch_internals
+from starling._base import _torch_internals
+from starling._base._errors import RunError
 from starling._comm._store import poll, with_timeout
 from starling._comm._watchdog import CommProgress, Wait
-from starling._errors import RunError
 
 _TICK_SECONDS = 0.05
 _POLL_SECONDS = 0.0005  # while the host itself waits

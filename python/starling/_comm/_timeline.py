@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 import torch
 
-from starling._gpu import _device
+from starling._base.gpu import _device
 
 # The kinds of events. The first two enclose a span, and the next two a message.
 BEGIN, END, POSTED, ARRIVED, FORWARD, GRADIENT, STEP_END = range(7)

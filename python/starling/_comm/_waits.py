@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 import torch
 
-from starling._gpu import _instants
-from starling._gpu._instants import Instant
+from starling._base.gpu import _instants
+from starling._base.gpu._instants import Instant
 
 Waits = list[tuple[Instant, Instant]]  # the begin and the end of each
 

@@ -13,7 +13,7 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple, TypedDict
 
-from starling import _torch_internals
+from starling._base import _torch_internals
 from starling._comm._store import TIMEOUT_SECONDS, with_timeout
 from starling._comm._worker_mesh import WorkerMesh, ranks_of
 

@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar, cast
 import torch
 import torch.distributed as dist
 
-from starling import _torch_internals
+from starling._base import _torch_internals
+from starling._base._errors import ConfigError, RunError
+from starling._base.gpu import _device
 from starling._comm import _nodes
 from starling._comm._store import JobStore
 from starling._comm._terms import Agreement, Term
-from starling._errors import ConfigError, RunError
-from starling._gpu import _device
 
 if TYPE_CHECKING:
     from torch.distributed.device_mesh import DeviceMesh

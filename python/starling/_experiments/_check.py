@@ -4,7 +4,7 @@ import json
 import tempfile
 from pathlib import Path
 
-from starling._errors import ConfigError
+from starling._base._errors import ConfigError
 from starling._experiments import _program
 from starling._plugins._parts import Part
 

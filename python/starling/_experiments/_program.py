@@ -17,8 +17,8 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
-from starling import _installation, _warnings
-from starling._errors import ConfigError, Error, RunError
+from starling._base import _installation, _warnings
+from starling._base._errors import ConfigError, Error, RunError
 from starling._plugins import _parts
 
 # In a process group of its own, the child gets a terminal's or Jupyter's interrupt only from us: a

@@ -6,13 +6,13 @@ import inspect
 import os
 from typing import TYPE_CHECKING, Any
 
-from starling import _worker_files
+from starling._frameworks import _worker_files
 from starling._frameworks._accelerator import averaged_for
 from starling._frameworks._shard_files import ShardFiles, plain_optimizers
 from starling._frameworks._snapshot import snapshot
+from starling._frameworks.sites._site import to_average_for_saving
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle, has_outdated_record, unwrapped_optimizer
-from starling._sites._site import to_average_for_saving
 
 if TYPE_CHECKING:
     from accelerate import Accelerator

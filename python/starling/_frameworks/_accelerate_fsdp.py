@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 import torch
 import torch.distributed as dist
 
-from starling import _warnings
-from starling._errors import ConfigError
+from starling._base import _warnings
+from starling._base._errors import ConfigError
 from starling._loop._data_parallel import DataParallel
 from starling._loop._training_mixin import TrainingMixin
 

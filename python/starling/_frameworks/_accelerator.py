@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch.nn.parallel import DistributedDataParallel
 
-from starling import _warnings
+from starling._base import _warnings
+from starling._base._errors import RunError
 from starling._comm._script_collectives import leave_to_adapter
-from starling._errors import RunError
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
 from starling._loop._training_mixin import TrainingMixin

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 
 import torch.distributed as dist
 
-from starling import _warnings
-from starling._errors import ConfigError
+from starling._base import _warnings
+from starling._base._errors import ConfigError
 from starling._loop._handle import TrainingHandle
 from starling._loop._training_mixin import TrainingMixin
 

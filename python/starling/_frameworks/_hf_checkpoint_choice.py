@@ -6,8 +6,8 @@ import re
 
 import transformers
 
-from starling import _warnings, _worker_files
-from starling._frameworks import _damaged_files
+from starling._base import _warnings
+from starling._frameworks import _damaged_files, _worker_files
 from starling._frameworks._hf_checkpoints import TRAINER_STATE
 
 # A resume reads these. A script's own files are its own concern.

@@ -10,8 +10,9 @@ from typing import Any
 import torch
 import transformers
 
-from starling import _warnings, _worker_files
-from starling._errors import ConfigError
+from starling._base import _warnings
+from starling._base._errors import ConfigError
+from starling._frameworks import _worker_files
 from starling._loop._handle import without_record
 
 TRAINER_STATE = "trainer_state.json"  # The Trainer writes it last.

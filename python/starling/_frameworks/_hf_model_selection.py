@@ -7,10 +7,10 @@ from typing import Any
 import transformers
 from transformers import TrainerCallback, TrainerControl, TrainerState, TrainingArguments
 
-from starling import _warnings
+from starling._base import _warnings
+from starling._frameworks.sites._model_selection import ModelSelection
+from starling._frameworks.sites._site import Site
 from starling._loop._site_handle import OptionalShare
-from starling._sites._model_selection import ModelSelection
-from starling._sites._site import Site
 
 
 def _monitored(args: TrainingArguments) -> list[str]:

@@ -10,10 +10,10 @@ import torch
 import transformers
 
 from starling._frameworks._hf_model_selection import TrainerModelSelection
+from starling._frameworks.sites import _loaders
+from starling._frameworks.sites._elastic_loop import ElasticLoop, refuse
+from starling._frameworks.sites._site import Site
 from starling._loop._site_handle import property_of_tokenizer
-from starling._sites import _loaders
-from starling._sites._elastic_loop import ElasticLoop, refuse
-from starling._sites._site import Site
 
 if TYPE_CHECKING:
     from torch.utils.data import DataLoader

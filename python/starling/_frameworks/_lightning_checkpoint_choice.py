@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Any
 
-from starling import _warnings
+from starling._base import _warnings
 from starling._frameworks import _damaged_files
 
 

@@ -8,9 +8,9 @@ from typing import Any, cast
 import torch
 
 from starling._frameworks._lightning_package import pl
+from starling._frameworks.sites._model_selection import ModelSelection
+from starling._frameworks.sites._site import Site
 from starling._loop._site_handle import OptionalShare
-from starling._sites._model_selection import ModelSelection
-from starling._sites._site import Site
 
 _RECEIVED_BEST = "best-of-all-sites.ckpt"
 

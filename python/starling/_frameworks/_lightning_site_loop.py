@@ -9,9 +9,9 @@ import torch
 
 from starling._frameworks._lightning_model_selection import LightningModelSelection
 from starling._frameworks._lightning_signals import DeferredSignalHandlers
-from starling._sites import _loaders
-from starling._sites._elastic_loop import ElasticLoop, refuse
-from starling._sites._site import Site
+from starling._frameworks.sites import _loaders
+from starling._frameworks.sites._elastic_loop import ElasticLoop, refuse
+from starling._frameworks.sites._site import Site
 
 if TYPE_CHECKING:
     from lightning.pytorch import Trainer

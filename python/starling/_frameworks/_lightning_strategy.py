@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any, cast
 
 import torch
 
-from starling import _loader_workers
+from starling._base import _loader_workers
+from starling._base._errors import ConfigError
 from starling._comm._script_collectives import warn_of_option
-from starling._errors import ConfigError
 from starling._frameworks._callback_edits import EditGuard, FinalEdits
 from starling._frameworks._lightning_checkpoint_choice import CheckpointChoice
 from starling._frameworks._lightning_moving_averages import MovingAverages
@@ -18,9 +18,9 @@ from starling._frameworks._lightning_package import pl
 from starling._frameworks._lightning_signals import DeferredSignalHandlers
 from starling._frameworks._lightning_site_loop import LightningSiteLoop
 from starling._frameworks._snapshot import snapshot
+from starling._frameworks.sites._site import Site
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle
-from starling._sites._site import Site
 
 if TYPE_CHECKING:
     from lightning.pytorch import LightningModule, Trainer

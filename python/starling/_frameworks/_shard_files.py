@@ -13,7 +13,8 @@ from typing import Any
 import torch
 import torch.distributed as dist
 
-from starling import _warnings, _worker_files
+from starling._base import _warnings
+from starling._frameworks import _worker_files
 from starling._loop._handle import as_plain_optimizer, checksum, unwrapped_optimizer
 
 

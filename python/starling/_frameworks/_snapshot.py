@@ -6,7 +6,7 @@ from typing import Any
 
 import torch
 
-from starling import _nested
+from starling._base import _nested
 
 
 def _copy_container(value: object) -> _nested.Container | None:

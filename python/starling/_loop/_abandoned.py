@@ -11,10 +11,10 @@ import threading
 import traceback
 from typing import Protocol
 
+from starling._base._errors import Error
 from starling._comm._worker_mesh import WorkerMesh
-from starling._errors import Error
-from starling._loop.engine._session import Session
-from starling._loop.stepping._replica_drift import EndReport
+from starling._method.engine._session import Session
+from starling._stepping._replica_drift import EndReport
 
 # A collection may interrupt these modules while they hold a lock or iterate over a table.
 _NOT_REENTRANT = "starling.", "torch.distributed", "threading"

@@ -9,22 +9,22 @@ from typing import TYPE_CHECKING, Any, Literal, NoReturn, cast
 import torch
 from torch.nn.parallel import DistributedDataParallel
 
-from starling import _config, _torch_internals
+from starling._base import _config, _torch_internals
+from starling._base._errors import ConfigError
+from starling._base.gpu import _device
 from starling._comm._worker_mesh import ranks_of
-from starling._errors import ConfigError
-from starling._gpu import _device
 from starling._loop import _ddp_arguments
 from starling._loop._per_optimizer import PerOptimizerTrainings
 from starling._loop._staged import StagedModuleTrainings
 from starling._loop._training import Training
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._wrapped import AllReduceTrainings, DataParallelTrainings
-from starling._loop.engine._session import Session
-from starling._loop.model._hooks import not_compiled, not_compiled_itself
-from starling._loop.model._parameters import is_sharded
-from starling._loop.plan._options import Options
-from starling._loop.plan._worker_group import group_of
-from starling._loop.stepping._overlap import GradientsOnlyMode
+from starling._method.engine._session import Session
+from starling._method.plan._options import Options
+from starling._method.plan._worker_group import group_of
+from starling._model._hooks import not_compiled, not_compiled_itself
+from starling._model._parameters import is_sharded
+from starling._stepping._overlap import GradientsOnlyMode
 
 if TYPE_CHECKING:
     from torch.distributed import ProcessGroup

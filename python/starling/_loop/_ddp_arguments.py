@@ -9,11 +9,11 @@ import torch
 import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
 
-from starling import _warnings
+from starling._base import _warnings
+from starling._base._errors import ConfigError
 from starling._comm._worker_mesh import gather, ranks_of
-from starling._errors import ConfigError
-from starling._loop.model import _checks
-from starling._loop.model._parameters import ignored
+from starling._method import _checks
+from starling._model._parameters import ignored
 
 if TYPE_CHECKING:
     from torch.distributed import ProcessGroup

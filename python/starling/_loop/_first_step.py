@@ -5,14 +5,14 @@ from collections.abc import Sequence
 
 import torch
 
-from starling import _warnings
-from starling._errors import ConfigError
+from starling._base import _warnings
+from starling._base._errors import ConfigError
+from starling._checkpoints import _record_age
+from starling._checkpoints._load_planner import KEY, is_record
+from starling._checkpoints._saved_state import StepSource
 from starling._loop._training import Training
-from starling._loop.checkpoints import _record_age
-from starling._loop.checkpoints._load_planner import KEY, is_record
-from starling._loop.checkpoints._saved_state import StepSource
-from starling._loop.model import _optimizer_state
-from starling._loop.stepping import _schedulers
+from starling._model import _optimizer_state
+from starling._stepping import _schedulers
 
 REMEDY = "give the checkpoint's step to steps(total, start=step)"
 

@@ -11,19 +11,19 @@ from typing import TYPE_CHECKING
 
 import torch
 
-from starling._errors import ConfigError
+from starling._base._errors import ConfigError
+from starling._checkpoints._record_age import has_outdated_record
+from starling._checkpoints._replica_state import replica_parts, restore_replica_parts, steps_in
+from starling._checkpoints._saved_state import without_record
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._trainings import RankInWorker
 from starling._loop._wrapped import AllReduceTrainings, DataParallelTrainings
-from starling._loop.checkpoints._record_age import has_outdated_record
-from starling._loop.checkpoints._replica_state import replica_parts, restore_replica_parts, steps_in
-from starling._loop.checkpoints._saved_state import without_record
-from starling._loop.engine._stepper import Phase
-from starling._loop.model._optimizer_patch import as_plain as as_plain_optimizer
-from starling._loop.model._optimizer_patch import unwrapped as unwrapped_optimizer
-from starling._loop.model._parameters import checksum
-from starling._loop.plan._facts import Facts
-from starling._loop.plan._script_timeout import declare as declare_timeout
+from starling._method.engine._stepper import Phase
+from starling._method.plan._facts import Facts
+from starling._method.plan._script_timeout import declare as declare_timeout
+from starling._model._optimizer_patch import as_plain as as_plain_optimizer
+from starling._model._optimizer_patch import unwrapped as unwrapped_optimizer
+from starling._model._parameters import checksum
 
 if TYPE_CHECKING:
     from torch.distributed import ProcessGroup

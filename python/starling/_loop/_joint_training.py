@@ -10,17 +10,17 @@ from typing import Any, cast
 
 import torch
 
-from starling._errors import RunError
+from starling._base._errors import RunError
+from starling._checkpoints import _saved_state
 from starling._loop._training import Training
-from starling._loop.checkpoints import _saved_state
-from starling._loop.engine._stepper import Phase
-from starling._loop.model import _optimizer_patch, _optimizer_state
-from starling._loop.model._inner_optimizer import InnerOptimizer
-from starling._loop.model._optimizer_patch import OptimizerPatch, StateDictMethods
-from starling._loop.model._optimizer_set import optimizers_in
-from starling._loop.model._parameters import local
-from starling._loop.model._wrapper_optimizers import parameters_of
-from starling._loop.stepping._steps import Idling
+from starling._method.engine._stepper import Phase
+from starling._model import _optimizer_patch, _optimizer_state
+from starling._model._inner_optimizer import InnerOptimizer
+from starling._model._optimizer_patch import OptimizerPatch, StateDictMethods
+from starling._model._optimizer_set import optimizers_in
+from starling._model._parameters import local
+from starling._model._wrapper_optimizers import parameters_of
+from starling._stepping._steps import Idling
 
 
 class _OptimizerCalls:

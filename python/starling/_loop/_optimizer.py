@@ -8,19 +8,19 @@ from typing import TYPE_CHECKING, Any, Literal, NoReturn, SupportsIndex
 
 import torch
 
-from starling import _config, _torch_internals
-from starling._errors import ConfigError
-from starling._gpu import _device
+from starling._base import _config, _torch_internals
+from starling._base._errors import ConfigError
+from starling._base._torch_internals import SCALER_ATTRIBUTES
+from starling._base.gpu import _device
 from starling._loop._staged import StagedOptimizerTrainings
 from starling._loop._training import Training
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._trainings import Trainings
-from starling._loop.engine._session import Session
-from starling._loop.model import _optimizer_patch
-from starling._loop.model._hooks import not_compiled
-from starling._loop.plan._options import Options
-from starling._loop.plan._worker_group import group_of
-from starling._torch_internals import SCALER_ATTRIBUTES
+from starling._method.engine._session import Session
+from starling._method.plan._options import Options
+from starling._method.plan._worker_group import group_of
+from starling._model import _optimizer_patch
+from starling._model._hooks import not_compiled
 
 if TYPE_CHECKING:
     from torch.distributed import ProcessGroup

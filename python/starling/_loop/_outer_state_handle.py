@@ -3,8 +3,8 @@
 import torch
 
 from starling._loop._handle import TrainingHandle
-from starling._loop.engine._state_placement import StateSize
-from starling._loop.plan import _engine_state
+from starling._method.engine._state_placement import StateSize
+from starling._method.plan import _engine_state
 
 _OUTER_MOMENTUM = "algorithm/outer_momentum"
 

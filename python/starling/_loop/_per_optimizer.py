@@ -10,20 +10,20 @@ from typing import Any, cast
 
 import torch
 
-from starling import _torch_internals
-from starling._errors import ConfigError
+from starling._base import _torch_internals
+from starling._base._errors import ConfigError
+from starling._checkpoints import _saved_state
 from starling._loop._joint_training import JointTraining
 from starling._loop._training import Training
 from starling._loop._wrapped import DataParallelTrainings, owners_of
-from starling._loop.checkpoints import _saved_state
-from starling._loop.engine._session import Session
-from starling._loop.model import _wrapper_optimizers
-from starling._loop.model._optimizer_patch import OptimizerPatch, PatchOwner
-from starling._loop.model._optimizer_set import OptimizerSet, optimizers_in
-from starling._loop.model._parameters import checksum
-from starling._loop.model._wrapper_optimizers import parameters_of
-from starling._loop.plan._options import Options
-from starling._loop.profiling import _profile
+from starling._method.engine._session import Session
+from starling._method.plan._options import Options
+from starling._model import _wrapper_optimizers
+from starling._model._optimizer_patch import OptimizerPatch, PatchOwner
+from starling._model._optimizer_set import OptimizerSet, optimizers_in
+from starling._model._parameters import checksum
+from starling._model._wrapper_optimizers import parameters_of
+from starling._profiling import _profile
 
 _ONE_OPTIMIZER = "with train.sync_seconds, one optimizer must train the whole model"
 _TOO_LATE = "with site= or a history, make all of the model's optimizers before any of them is used"

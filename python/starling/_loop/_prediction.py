@@ -6,9 +6,9 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from starling import _engine
-from starling._loop.auto import _report
-from starling._loop.auto._choice import Job, LocalSteps, Measurement, compression_ms_of
-from starling._loop.plan import _auto_request
+from starling._auto import _report
+from starling._auto._choice import Job, LocalSteps, Measurement, compression_ms_of
+from starling._method.plan import _auto_request
 
 
 class PlannedJob(NamedTuple):

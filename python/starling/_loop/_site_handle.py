@@ -7,18 +7,18 @@ from typing import Any
 
 import torch
 
+from starling._auto._reading import timed_batches
 from starling._comm._terms import Term
 from starling._loop._handle import TrainingHandle
 from starling._loop._trainings import Trainings
 from starling._loop._wrapped import DataParallelTrainings
-from starling._loop.auto._reading import timed_batches
-from starling._loop.checkpoints._state_transfer import OptionalShare
-from starling._loop.engine._elastic_membership import ElasticMembership
-from starling._loop.model._bytes import digest_of
-from starling._loop.plan._site_properties import of_setting as property_of_setting
-from starling._loop.plan._site_properties import of_tokenizer as property_of_tokenizer
-from starling._loop.stepping._schedulers import with_schedulers
-from starling._loop.stepping._steps import Idling
+from starling._method._state_transfer import OptionalShare
+from starling._method.engine._elastic_membership import ElasticMembership
+from starling._method.plan._site_properties import of_setting as property_of_setting
+from starling._method.plan._site_properties import of_tokenizer as property_of_tokenizer
+from starling._model._bytes import digest_of
+from starling._stepping._schedulers import with_schedulers
+from starling._stepping._steps import Idling
 
 __all__ = [
     "OptionalShare",

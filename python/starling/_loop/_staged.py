@@ -13,21 +13,21 @@ from typing import TYPE_CHECKING, Any, cast
 import torch
 import torch.distributed as dist
 
-from starling import _torch_internals, _warnings
-from starling._errors import ConfigError
+from starling._auto._stages import AutoStages, JoinRules
+from starling._base import _torch_internals, _warnings
+from starling._base._errors import ConfigError
 from starling._loop._per_optimizer import PerOptimizerTrainings
 from starling._loop._staged_training import StagedModel, StagedTraining
 from starling._loop._training import Training
 from starling._loop._trainings import RankInWorker, Trainings
-from starling._loop.auto._stages import AutoStages, JoinRules
-from starling._loop.engine._session import Session
-from starling._loop.model import _hooks
-from starling._loop.model._optimizer_patch import StateDictMethods
-from starling._loop.plan._auto_request import CHOICES
-from starling._loop.plan._facts import Facts
-from starling._loop.plan._options import Options
-from starling._loop.plan._stages import Method
-from starling._loop.profiling import _profile
+from starling._method.engine._session import Session
+from starling._method.plan._auto_request import CHOICES
+from starling._method.plan._facts import Facts
+from starling._method.plan._options import Options
+from starling._method.plan._stages import Method
+from starling._model import _hooks
+from starling._model._optimizer_patch import StateDictMethods
+from starling._profiling import _profile
 from starling._stored import _histories
 
 if TYPE_CHECKING:

@@ -6,24 +6,24 @@ from typing import Any, NamedTuple, cast
 
 import torch
 
-from starling import _torch_internals
-from starling._gpu._pieces import on_host
+from starling._auto._saved_stages import SavedStages
+from starling._auto._stages import AgreedUpdate, AutoStages
+from starling._base import _torch_internals
+from starling._base.gpu._pieces import on_host
+from starling._checkpoints import _saved_state
+from starling._ddp._replicas import ANY_OPTIMIZER, StepRequest, UpdateReason
 from starling._loop._training import Training
-from starling._loop.auto._saved_stages import SavedStages
-from starling._loop.auto._stages import AgreedUpdate, AutoStages
-from starling._loop.checkpoints import _saved_state
-from starling._loop.engine._session import Session
-from starling._loop.engine._state_reconciler import LoadedWeights
-from starling._loop.engine._stepper import Phase
-from starling._loop.engine._tokens import checked_count
-from starling._loop.model import _hooks
-from starling._loop.model._parameters import checksum, local
-from starling._loop.plan import _engine_state
-from starling._loop.plan._options import Options
-from starling._loop.plan._run_length import known_steps
-from starling._loop.plan._stages import Method, Stage
-from starling._loop.replicas._replicas import ANY_OPTIMIZER, StepRequest, UpdateReason
-from starling._loop.stepping._steps import Idling
+from starling._method.engine._session import Session
+from starling._method.engine._state_reconciler import LoadedWeights
+from starling._method.engine._stepper import Phase
+from starling._method.engine._tokens import checked_count
+from starling._method.plan import _engine_state
+from starling._method.plan._options import Options
+from starling._method.plan._run_length import known_steps
+from starling._method.plan._stages import Method, Stage
+from starling._model import _hooks
+from starling._model._parameters import checksum, local
+from starling._stepping._steps import Idling
 
 _FIRST_STAGE = Stage(0, Method.EXACT)
 _STEPS_BETWEEN_COMPARISONS = 128

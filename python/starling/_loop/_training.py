@@ -15,27 +15,29 @@ from typing import Any, NamedTuple, TypeVar, cast
 
 import torch
 
-from starling import _engine, _torch_internals, _warnings
+from starling import _engine
+from starling._auto._tuner import AutoTuner
+from starling._base import _torch_internals, _warnings
+from starling._base._errors import ConfigError, Error
+from starling._checkpoints import _load_planner, _resume, _saved_state
+from starling._checkpoints._saved_state import StepSource
 from starling._comm._communicator import Call
 from starling._comm._script_collectives import ScriptCollectiveCheck
-from starling._errors import ConfigError, Error
 from starling._loop import _abandoned
-from starling._loop.auto._tuner import AutoTuner
-from starling._loop.checkpoints import _load_planner, _resume, _saved_state
-from starling._loop.checkpoints._saved_state import StepSource
-from starling._loop.engine._averaging import Averager, AverageRequest
-from starling._loop.engine._session import Session
-from starling._loop.engine._state_reconciler import StateReconciler
-from starling._loop.engine._stepper import Phase, Stepper
-from starling._loop.model import _checks, _cuda_graphs, _optimizer_patch, _optimizer_state
-from starling._loop.model._optimizer_kinds import stands_in_for
-from starling._loop.model._optimizer_patch import OptimizerPatch, StateDictMethods
-from starling._loop.model._optimizer_set import optimizers_in
-from starling._loop.model._parameters import checksum, ignored, local
-from starling._loop.model._script_time import script_clock
-from starling._loop.stepping import _overlap, _steps
-from starling._loop.stepping._guards import StepGuards
-from starling._loop.stepping._replica_drift import EndReport, ReplicaDriftCheck
+from starling._method import _checks
+from starling._method.engine._averaging import Averager, AverageRequest
+from starling._method.engine._session import Session
+from starling._method.engine._state_reconciler import StateReconciler
+from starling._method.engine._stepper import Phase, Stepper
+from starling._model import _cuda_graphs, _optimizer_patch, _optimizer_state
+from starling._model._optimizer_kinds import stands_in_for
+from starling._model._optimizer_patch import OptimizerPatch, StateDictMethods
+from starling._model._optimizer_set import optimizers_in
+from starling._model._parameters import checksum, ignored, local
+from starling._model._script_time import script_clock
+from starling._stepping import _overlap, _steps
+from starling._stepping._guards import StepGuards
+from starling._stepping._replica_drift import EndReport, ReplicaDriftCheck
 
 _Loss = TypeVar("_Loss")
 

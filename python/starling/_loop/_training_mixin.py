@@ -8,9 +8,9 @@ from typing import Any
 import torch
 
 from starling._loop._trainings import Trainings
-from starling._loop.profiling import _profile
-from starling._loop.stepping._schedulers import with_schedulers
-from starling._loop.stepping._steps import Idling
+from starling._profiling import _profile
+from starling._stepping._schedulers import with_schedulers
+from starling._stepping._steps import Idling
 
 
 class TrainingMixin:

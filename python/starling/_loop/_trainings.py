@@ -9,20 +9,20 @@ from typing import TYPE_CHECKING, Any, NamedTuple, cast
 import torch
 import torch.distributed as dist
 
-from starling import _loader_workers
+from starling._base import _loader_workers
 from starling._comm._stop_agreement import StopAgreement
 from starling._comm._terms import FrameworkReport
 from starling._loop import _abandoned, _first_step
 from starling._loop._ddp_arguments import process_group_of
 from starling._loop._training import Training
-from starling._loop.engine._membership import StopRequest
-from starling._loop.model._optimizer_state import has_trained
-from starling._loop.plan._auto_request import CHOICES, RECIPE
-from starling._loop.plan._facts import Facts
-from starling._loop.plan._run_length import check_total
-from starling._loop.profiling import _profile
-from starling._loop.stepping._join import Join
-from starling._loop.stepping._mode import StepMode
+from starling._method.engine._membership import StopRequest
+from starling._method.plan._auto_request import CHOICES, RECIPE
+from starling._method.plan._facts import Facts
+from starling._method.plan._run_length import check_total
+from starling._model._optimizer_state import has_trained
+from starling._profiling import _profile
+from starling._stepping._join import Join
+from starling._stepping._mode import StepMode
 from starling._stored import _histories
 
 if TYPE_CHECKING:

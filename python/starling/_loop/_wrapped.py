@@ -13,26 +13,21 @@ from typing import NamedTuple
 
 import torch
 
-from starling import _warnings
+from starling._base import _warnings
+from starling._base._errors import ConfigError
+from starling._checkpoints._saved_state import StepSource
 from starling._comm._terms import FrameworkReport, Term
-from starling._errors import ConfigError
 from starling._loop import _first_step, _training
 from starling._loop._training import Training
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._trainings import Trainings
-from starling._loop.checkpoints._saved_state import StepSource
-from starling._loop.engine._stepper import Phase
-from starling._loop.model import (
-    _checks,
-    _hooks,
-    _inner_optimizer,
-    _optimizer_patch,
-    _optimizer_state,
-)
-from starling._loop.model._parameters import local
-from starling._loop.model._wrapper_optimizers import parameters_of
-from starling._loop.plan._options import Options
-from starling._loop.stepping._overlap import GradientsOnlyMode
+from starling._method import _checks
+from starling._method.engine._stepper import Phase
+from starling._method.plan._options import Options
+from starling._model import _hooks, _inner_optimizer, _optimizer_patch, _optimizer_state
+from starling._model._parameters import local
+from starling._model._wrapper_optimizers import parameters_of
+from starling._stepping._overlap import GradientsOnlyMode
 
 
 class _CachedOwners(NamedTuple):

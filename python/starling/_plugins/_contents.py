@@ -24,7 +24,7 @@ from typing import Any
 import numpy
 import torch
 
-from starling import _torch_internals
+from starling._base import _torch_internals
 from starling._plugins._parts import Part
 
 ATOMS = (

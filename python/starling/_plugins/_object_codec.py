@@ -18,7 +18,7 @@ from typing import Any
 import numpy
 import torch
 
-from starling import _torch_internals
+from starling._base import _torch_internals
 from starling._plugins import _contents
 from starling._plugins._contents import Content
 from starling._plugins._storages import Storage

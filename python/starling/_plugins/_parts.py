@@ -12,8 +12,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from types import FrameType
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from starling._config import is_sequence
-from starling._errors import ConfigError
+from starling._base._config import is_sequence
+from starling._base._errors import ConfigError
 
 if TYPE_CHECKING:
     import numpy

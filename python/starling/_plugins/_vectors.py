@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import torch
 
-from starling._gpu import _device
+from starling._base.gpu import _device
 from starling._plugins._device_defaults import DeviceDefaults
 
 

@@ -11,9 +11,9 @@ from typing import Any, NamedTuple, TypeVar
 
 import torch
 
-from starling import _warnings
+from starling._base import _warnings
+from starling._base._torch_internals import version
 from starling._plugins._vectors import Vectors
-from starling._torch_internals import version
 
 
 class Generators:

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from starling import _warnings
+from starling._base import _warnings
 
 _KEY = "revision"
 _REVISION = 2

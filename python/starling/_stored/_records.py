@@ -12,7 +12,7 @@ from typing import Any
 
 import torch
 
-from starling import _warnings
+from starling._base import _warnings
 
 _OF_LOW_BANDWIDTH = "of_low_bandwidth"  # marks a converted record
 _ALGORITHM = re.compile(r'^algorithm \{\n  name: "overlapped_diloco"\n.*?^\}\n', re.M | re.S)

@@ -36,7 +36,7 @@ import starling
 import torch
 import torch.distributed as dist
 from starling import _engine
-from starling._loop.auto._choice import LocalSteps, Measurement
+from starling._auto._choice import LocalSteps, Measurement
 from torch.distributed.algorithms.ddp_comm_hooks.default_hooks import bf16_compress_hook
 
 from tests.peers.nodes import sleeping_net

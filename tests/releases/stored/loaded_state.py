@@ -10,9 +10,9 @@ from unittest import mock
 
 import torch
 import torch.distributed as dist
-from starling._loop.checkpoints import _resume
-from starling._loop.engine._stepper import Stepper
-from starling._loop.model._parameters import local
+from starling._checkpoints import _resume
+from starling._method.engine._stepper import Stepper
+from starling._model._parameters import local
 
 _RULE_HAS_CHANGED = "the method's rule has changed"
 _SHARED = "steps", "algorithm/anchor", "algorithm/outer_momentum"

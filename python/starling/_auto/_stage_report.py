@@ -1,0 +1,87 @@
+"""The messages in which method="auto" tells why it stays with all-reduce, or leaves it."""
+
+from starling import _engine
+from starling._auto._report import EXTRAPOLATION, PrintedGoodput, describe_range, print_message
+from starling._auto._wait_review import Waits
+from starling._method.plan._stages import ALL_REDUCE
+
+_LONG_WAIT = 0.25  # as a share of the step
+_TO_STAY_EXACT = f'method="{ALL_REDUCE}" to stay exact'
+
+
+def _describe_wait(waits: Waits) -> str:
+    step_ms = waits.compute_ms + waits.wait_ms
+    return f"has waited for {waits.share:.0%} of a step of {step_ms:,.1f} ms"
+
+
+class StageReport:
+    """Prints in the job's first process."""
+
+    def __init__(self, processes: int, recipe: str, prints: bool) -> None:
+        self._processes = processes
+        self._to_fix_recipe = f'To fix the choice, pass method="{recipe}", group="node"'
+        self._prints = prints
+        self._goodput = PrintedGoodput()
+
+    def _tell(self, sentences: list[str]) -> None:
+        if self._prints:
+            print_message(sentences)
+
+    def _describe_all_reduce(self, chosen: _engine.MethodPrediction) -> list[str]:
+        is_exact = chosen.method == _engine.EXACT_METHOD
+        settings = "{}" if is_exact else '{"mixing.precision": "BF16"}'
+        return [
+            f'auto has chosen method="{ALL_REDUCE}", set={settings} for {self._processes} '
+            f"workers, with an expected goodput of {chosen.goodput:.2f}.",
+            f"The expected speed-up over the fastest worker alone is {chosen.speedup:.2f}.",
+            describe_range(chosen.speedup, self._processes, chosen.goodput),
+            *([EXTRAPOLATION] if chosen.is_extrapolated else []),
+        ]
+
+    def _tell_choice(self, chosen: _engine.MethodPrediction, reasons: list[str]) -> None:
+        self._goodput.set(chosen.goodput)
+        self._tell(self._describe_all_reduce(chosen) + reasons)
+
+    def correct(self, running: _engine.MethodPrediction, waits: Waits) -> None:
+        """Repeats the message once later windows show that its goodput does not hold."""
+        if self._goodput.should_become(running.goodput):
+            self._tell_choice(running, [f"All-reduce {_describe_wait(waits)}."])
+
+    def tell_stay(
+        self, exact: _engine.MethodPrediction, gain: float, waits: Waits, is_on_one_machine: bool
+    ) -> None:
+        sentences = [f"Exact all-reduce {_describe_wait(waits)}."]
+        if is_on_one_machine:
+            sentences.append("On one machine auto stays exact.")
+            if waits.share >= _LONG_WAIT:
+                sentences.append('With group="process" it makes local steps, which wait less.')
+        elif gain > 1:
+            sentences.append("That is too little to give up DDP's result, so auto stays exact.")
+        else:
+            sentences.append("No other method should reach a loss 10% sooner, so auto stays exact.")
+        self._tell_choice(exact, sentences)
+
+    def tell_change(
+        self, chosen: _engine.MethodPrediction, gain: float, waits: Waits, step: int
+    ) -> None:
+        sooner = f"should reach a loss {1 - 1 / gain:.0%} sooner"
+        if chosen.timetable is None:
+            sentences = [
+                f"Exact all-reduce {_describe_wait(waits)}.",
+                f"From step {step} on, gradients travel in bfloat16, which {sooner}.",
+                f"To fix the choice, pass those arguments, or {_TO_STAY_EXACT}.",
+            ]
+            self._tell_choice(chosen, sentences)
+        else:  # The recipe's own measurement will give the interval, in a further message.
+            sentences = [
+                f"auto leaves all-reduce, which {_describe_wait(waits)}.",
+                f"From step {step} on, it makes local steps between the nodes, which {sooner}.",
+                *([EXTRAPOLATION] if chosen.is_extrapolated else []),
+                f"{self._to_fix_recipe}, or {_TO_STAY_EXACT}.",
+            ]
+            self._tell(sentences)
+
+    def tell_slow_link(self, seconds: float) -> None:
+        cause = f"one all-reduce would take over {seconds:g} s"
+        choice = f"auto makes local steps between the nodes, because {cause}."
+        self._tell([choice, f"{self._to_fix_recipe}, or {_TO_STAY_EXACT}."])

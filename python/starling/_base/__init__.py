@@ -1,0 +1,1 @@
+"""What every other unit builds on: errors, configs, torch's private names and work on a GPU."""

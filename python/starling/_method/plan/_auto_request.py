@@ -1,0 +1,136 @@
+"""Translates method="auto" and its overrides into a request that the engine can plan."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple, cast
+
+from starling._base import _config
+from starling._base._errors import ConfigError
+from starling._method.plan import _stages
+from starling._method.plan._options import Options
+from starling._method.plan._stages import Stage
+from starling._stored import _histories
+
+RECIPE = "methods/slow_link"
+_WITH_SHORT_MEMORY = RECIPE, "methods/low_bandwidth"  # Their error feedback decays.
+INTERVAL = "mixing.every_steps"
+CHOICES = "choice"  # their key in a history, beside the changes of members
+EXACT_AVERAGE_KEY = "exact_average"  # in `set`
+ADAPT_KEY = "adapt"  # in `set`
+BUCKET_MB = "train.bucket_mb"
+
+# Overrides that mean something under all-reduce too. Any other one asks for the recipe.
+_OF_ANY_STAGE = {BUCKET_MB, "mixing.timeout_seconds", "seed", "workers_per_node"}
+
+
+class MethodRequest(NamedTuple):
+    """A script's method, with "auto" replaced by its recipe."""
+
+    method: _config.Config
+    overrides: _config.Overrides | None
+    # Beyond its recipe, "auto" chooses the timetable and the outer state's place, evaluates the
+    # outer model, leaves weights that are not finite out of averages, and fails on divergence.
+    is_auto: bool = False
+    compresses_average: bool = False
+    sets_interval: bool = False
+    recorded_choices: object = None  # of a history that is replayed
+    adapts: bool = True
+    may_begin_exact: bool = False  # Neither `set` nor its history asks for the recipe.
+    recorded_stages: list[Stage] | None = None
+
+    @property
+    def bucket_mb(self) -> float | None:
+        value = _flattened(self.overrides).get(BUCKET_MB)
+        return None if value is None else float(value)
+
+    @property
+    def leaves_memory_to_recipe(self) -> bool:
+        return self.method in _WITH_SHORT_MEMORY and "mixing.memory" not in _paths(self.overrides)
+
+
+def _nested_paths(overrides: object) -> Iterator[str]:
+    if isinstance(overrides, Mapping):
+        for path, value in overrides.items():
+            yield path
+            yield from (f"{path}.{inner}" for inner in _nested_paths(value))
+
+
+def _paths(overrides: object) -> set[str]:
+    """Returns the paths that overrides set, those within dicts included."""
+    return set(_nested_paths(overrides))
+
+
+def _flattened(overrides: object) -> dict[str, Any]:
+    """Returns the values that overrides set by their whole paths, also those within dicts."""
+    if not isinstance(overrides, Mapping):
+        return {}
+    found = {}
+    for path, value in overrides.items():
+        if isinstance(value, Mapping):
+            found.update({f"{path}.{inner}": one for inner, one in _flattened(value).items()})
+        else:
+            found[path] = value
+    return found
+
+
+def _pop_flag(overrides: dict[str, object], key: str, default: bool) -> bool:
+    value = overrides.pop(key, default)
+    if not isinstance(value, bool):
+        raise ConfigError(f'"{key}" in set= is True or False, not {value!r}')
+    return value
+
+
+def _pop_choices(overrides: dict[str, object]) -> object:
+    """Returns the choices of a history to replay, of which `overrides` keeps the engine's part."""
+    given = overrides.get("faults")
+    if not isinstance(given, Mapping):
+        return None
+    history = _histories.unmarked(given)
+    overrides["faults"] = history
+    return history.pop(CHOICES, None)
+
+
+def _resolve_named(given: _config.Overrides | None) -> MethodRequest:
+    if isinstance(given, Mapping) and isinstance(history := given.get("faults"), Mapping):
+        return MethodRequest(RECIPE, {**given, "faults": _histories.unmarked(history)})
+    return MethodRequest(RECIPE, given)
+
+
+def _resolve_auto(given: _config.Overrides | None) -> MethodRequest:
+    if not isinstance(given, Mapping):
+        return MethodRequest(
+            RECIPE, given, is_auto=True, compresses_average=True, may_begin_exact=not given
+        )
+    overrides = dict(given)
+    is_exact = _pop_flag(overrides, EXACT_AVERAGE_KEY, False)
+    adapts = _pop_flag(overrides, ADAPT_KEY, True)
+    choices = _pop_choices(overrides)
+    stages = None
+    if _stages.has_stages(choices):
+        stages = _stages.stages_in(cast(list[object], choices))
+        choices = _stages.choices_of_recipe(cast(list[object], choices))
+    tunes_recipe = not _flattened(overrides).keys() <= _OF_ANY_STAGE
+    if stages is not None and tunes_recipe:
+        raise ConfigError(
+            "this history begins with all-reduce, so set= can name no fields of the recipe"
+        )
+    return MethodRequest(
+        RECIPE,
+        overrides,
+        is_auto=True,
+        compresses_average=not is_exact,
+        sets_interval=INTERVAL in _paths(overrides),
+        recorded_choices=choices,
+        adapts=adapts,
+        may_begin_exact=stages is not None or not (tunes_recipe or choices),
+        recorded_stages=stages,
+    )
+
+
+def resolve(options: Options) -> MethodRequest:
+    method = options.method
+    if options.is_exact_stage:
+        given = _flattened(options.overrides)
+        return MethodRequest(_stages.ALL_REDUCE, {k: given[k] for k in given if k in _OF_ANY_STAGE})
+    if method not in ("auto", RECIPE):
+        return MethodRequest(method, options.overrides)
+    return (_resolve_auto if method == "auto" else _resolve_named)(options.overrides)

@@ -1,0 +1,40 @@
+"""The arguments with which a script has asked for a method."""
+
+import dataclasses
+import os
+from typing import TYPE_CHECKING
+
+from starling._base import _config
+from starling._comm._terms import Agreement, FrameworkReport
+
+if TYPE_CHECKING:
+    from torch.distributed import ProcessGroup
+    from torch.distributed.device_mesh import DeviceMesh
+
+
+@dataclasses.dataclass(frozen=True)
+class Options:
+    """The arguments of starling.Optimizer, and how starling.DataParallel differs from it."""
+
+    method: _config.Config
+    overrides: _config.Overrides | None = None
+    group: "ProcessGroup | DeviceMesh | None" = None
+    process_group: "ProcessGroup | None" = None  # None stands for all processes.
+    in_backward: bool = False
+    deterministic: bool = False
+    broadcast_buffers: bool = True
+    average_buffers: bool = False
+    find_unused_parameters: bool = False
+    site: str | os.PathLike[str] | None = None
+    run_name: str | None = None
+    offload: bool | None = None
+    lanes: int | str | None = None
+    is_module: bool = False  # A DataParallel reports forward passes, and the model holds weights.
+    gradients_only: bool = False  # The script's optimizers step by themselves, as with DDP.
+    names_workers: bool = False  # The script has given group=, if only "process".
+    # These two mark the trainings of method="auto" in one job, whose gradients Replicas averages.
+    is_exact_stage: bool = False
+    is_node_stage: bool = False
+    # What else the sites must agree on.
+    terms: Agreement = dataclasses.field(default_factory=dict)
+    framework_report: FrameworkReport = FrameworkReport()

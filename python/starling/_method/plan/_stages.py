@@ -1,0 +1,77 @@
+"""The stages through which method="auto" passes in one job, and their form in a history."""
+
+import enum
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+from starling._base._errors import ConfigError
+
+ALL_REDUCE = "methods/allreduce"
+
+
+class Method(enum.Enum):
+    """How the processes train in a stage."""
+
+    EXACT = "exact"
+    BFLOAT16 = "bfloat16"  # all-reduce in that type
+    NODES = "nodes"  # the recipe between nodes, and exact all-reduce inside each
+    PROCESSES = "processes"  # the recipe with a worker for each process, from a checkpoint of that
+
+    @property
+    def is_all_reduce(self) -> bool:
+        return self in (Method.EXACT, Method.BFLOAT16)
+
+
+class Stage(NamedTuple):
+    """A method that holds from `at_step` on."""
+
+    at_step: int
+    method: Method
+    offloads: bool = False  # The outer state did not fit the GPUs.
+
+    def as_choice(self) -> dict[str, object]:
+        """Returns the entry of a history for a stage of all-reduce."""
+        choice = {"at_step": self.at_step, "every_steps": 1, "delay": 0, "trained_steps": []}
+        precision = {"precision": "BF16"} if self.method is Method.BFLOAT16 else {}
+        return {**choice, "recipe": ALL_REDUCE, **precision}
+
+    def with_choices(self, of_recipe: list[dict[str, object]]) -> list[dict[str, object]]:
+        """Returns the entries for the stage NODES, whose recipe counts its choices from step 0."""
+        marks = {"group": "node", "offload": True} if self.offloads else {"group": "node"}
+        first, *others = ({**choice, **marks} for choice in of_recipe)
+        return [{**first, "at_step": self.at_step}, *others]
+
+
+def _is_of_all_reduce(choice: object) -> bool:
+    return isinstance(choice, Mapping) and choice.get("recipe") == ALL_REDUCE
+
+
+def has_stages(choices: object) -> bool:
+    if not (isinstance(choices, list | tuple) and choices and isinstance(choices[0], Mapping)):
+        return False
+    return _is_of_all_reduce(choices[0]) or "group" in choices[0]
+
+
+def choices_of_recipe(choices: Sequence[Any]) -> list[Any] | None:
+    """Undoes `Stage.with_choices`."""
+    found = [choice for choice in choices if not _is_of_all_reduce(choice)]
+    if found and isinstance(found[0], Mapping):
+        found[0] = {**found[0], "at_step": 0}
+    return found or None
+
+
+def stages_in(choices: Sequence[Any]) -> list[Stage]:
+    stages: list[Stage] = []
+    for choice in choices:
+        step = choice.get("at_step") if isinstance(choice, Mapping) else None
+        if type(step) is not int or step < (stages[-1].at_step + 1 if stages else 0):
+            raise ConfigError(f'the choices of method="auto" are damaged: {choice}')
+        is_in_recipe = bool(stages) and stages[-1].method is Method.NODES
+        if not _is_of_all_reduce(choice):
+            if not is_in_recipe:
+                stages.append(Stage(step, Method.NODES, choice.get("offload") is True))
+        elif is_in_recipe or choice.get("precision", "BF16") != "BF16":
+            raise ConfigError(f'the choices of method="auto" are damaged: {choice}')
+        else:
+            stages.append(Stage(step, Method.BFLOAT16 if "precision" in choice else Method.EXACT))
+    return stages
