@@ -38,6 +38,9 @@ class LayeringTest(unittest.TestCase):
     def test_the_python_package_imports_downwards(self):
         self.check(python_package.directions(self.tree))
 
+    def test_a_new_situation_of_a_training_is_no_subclass(self):
+        self.check(python_package.subclasses(self.tree))
+
     def test_in_python_only_the_owner_writes_a_field(self):
         self.check(python_package.foreign_writes(self.tree))
 

@@ -9,21 +9,24 @@ import posixpath
 import re
 
 ROOT = "python/starling/"
-# Its modules and folders from the ground up. Each may import its own files and those before it.
-LAYERS = """
-    _errors _warnings _engine _nested _stored __init__ _config _installation _torch_internals
-    fetch topologies _loader_workers
-    _gpu _engine_callbacks _comm _plugins methods
-    _loop/model _loop/plan _loop/lanes _loop/engine _loop/replicas _loop/auto
-    _loop/checkpoints _loop/profiling _loop/stepping _loop
-    _sites _worker_files _frameworks accelerate fabric hf lightning
-    _experiments results runs _doctor _cli __main__
-""".split()
-INTERNALS = ROOT + "_torch_internals.py"
-ADAPTERS = ["_frameworks", "accelerate", "fabric", "hf", "lightning"]
-# These layers reach a training only through the modules of LOOP_INTERFACE.
-ABOVE_LOOP = LAYERS[LAYERS.index("_loop") + 1 :]
+# The units of each level, from the ground up. A unit is a folder, with the public modules after it.
+# It may import its own files and lower levels, and never a neighbour on its level.
+LEVELS = [
+    ["_base _engine"],
+    ["_comm", "_model", "_plugins", "_stored"],
+    ["_method", "_experiments methods results runs topologies"],
+    ["_auto", "_checkpoints", "_ddp", "_profiling", "_stepping"],
+    ["_loop"],
+    ["_frameworks accelerate fabric hf lightning", "_cli fetch __main__", "__init__"],
+]
+UNIT_OF = {part: unit.split()[0] for units in LEVELS for unit in units for part in unit.split()}
+LEVEL_OF = {unit.split()[0]: level for level, units in enumerate(LEVELS, 1) for unit in units}
+INTERNALS = ROOT + "_base/_torch_internals.py"
+ADAPTERS = "_frameworks"
+# The only subclasses that these classes may have.
+SUBCLASSES = {"Trainings": [], "Training": ["JointTraining"], "JointTraining": []}
 LOOP = ROOT + "_loop/"
+# The level above the loop reaches a training only through these modules.
 LOOP_INTERFACE = [
     "_data_parallel.py",
     "_handle.py",
@@ -58,9 +61,8 @@ def _modules(tree):
     return {path: ast.parse("\n".join(tree.lines(path))) for path in files}
 
 
-def _layer(path):
-    folder, name = posixpath.split(path.removeprefix(ROOT).removesuffix(".py"))
-    return folder or name
+def _unit(path):
+    return UNIT_OF.get(path.removeprefix(ROOT).removesuffix(".py").split("/")[0])
 
 
 def _imports(path, module, modules):
@@ -77,21 +79,25 @@ def _imports(path, module, modules):
             names = [one.value for one in node.args if isinstance(one, ast.Constant)]
         for name in names:
             stem = "python/" + name.replace(".", "/")
-            files = [stem + ".py", posixpath.dirname(stem) + ".py"]
+            files = [stem + ".py", stem + "/__init__.py", posixpath.dirname(stem) + ".py"]
             if found := next((file for file in files if file in modules), None):
                 yield node.lineno, found
 
 
 def directions(tree):
+    """Imports stay inside a unit or lead to a lower level, and form no cycle."""
     modules = _modules(tree)
-    if unknown := [path for path in modules if _layer(path) not in LAYERS]:
-        return [f"{path}:1: give it a place in LAYERS of python_package.py" for path in unknown]
+    if unknown := [path for path in modules if not _unit(path)]:
+        return [f"{path}:1: give it a place in LEVELS of python_package.py" for path in unknown]
     problems, graph = [], {}
     for path, module in modules.items():
+        unit = _unit(path)
         for line, imported in _imports(path, module, modules):
             graph.setdefault(path, set()).add(imported)
-            if LAYERS.index(_layer(imported)) > LAYERS.index(_layer(path)):
-                problems.append(f"{path}:{line}: {_layer(imported)} lies above {_layer(path)}")
+            other = _unit(imported)
+            if other != unit and LEVEL_OF[other] >= LEVEL_OF[unit]:
+                place = "above" if LEVEL_OF[other] > LEVEL_OF[unit] else "beside"
+                problems.append(f"{path}:{line}: {other} lies {place} {unit}")
     try:
         graphlib.TopologicalSorter(graph).prepare()
     except graphlib.CycleError as error:
@@ -175,7 +181,7 @@ def _own_names(modules):
 
 
 def _module_and_class_names(modules):
-    names = set(LAYERS)
+    names = set(UNIT_OF)
     for path, module in modules.items():
         names.update(path.removesuffix(".py").split("/"))
         names.update(node.name for node in ast.walk(module) if isinstance(node, ast.ClassDef))
@@ -213,7 +219,7 @@ def private_parts_of_torch(tree):
     allowed = (_own_names(modules) - of_torch) | NOT_OF_TORCH
     problems = []
     for path, module in modules.items():
-        if _layer(path) in ADAPTERS:
+        if _unit(path) == ADAPTERS:
             continue
         exempt = {
             (line, word) for line, word in _words_in_strings(module) if word in allowed_in_strings
@@ -234,7 +240,7 @@ def reaches_past_the_handle(tree):
     remedy = f"use or extend {LOOP}_handle.py"
     problems = []
     for path, module in modules.items():
-        if _layer(path) not in ABOVE_LOOP:
+        if LEVEL_OF[_unit(path)] <= LEVEL_OF["_loop"]:
             continue
         for line, imported in _imports(path, module, modules):
             if imported.startswith(LOOP) and imported not in interface:
@@ -262,6 +268,18 @@ def _nodes(tree, kind):
         for node in ast.walk(module):
             if isinstance(node, kind):
                 yield path, node
+
+
+def subclasses(tree):
+    """A new situation of a training is a member or an argument, and never a subclass."""
+    problems = []
+    for path, node in _nodes(tree, ast.ClassDef):
+        for base in node.bases:
+            name = ast.unparse(base).rpartition(".")[2]
+            if name in SUBCLASSES and node.name not in SUBCLASSES[name]:
+                remedy = f"give {name} a member or an argument instead"
+                problems.append(f"{path}:{node.lineno}: {node.name} is a subclass; {remedy}")
+    return problems
 
 
 def missing_docstrings(tree):
