@@ -16,7 +16,7 @@ import starling
 import torch
 import torch.distributed as dist
 from starling._base import _installation
-from starling._comm import _timeline
+from starling._base import _timeline
 from starling._profiling import _link_rates, _profile
 from workers import assert_same, net, on, own_sgd, train
 

@@ -17,8 +17,8 @@ from starling._auto._connections import Connections
 from starling._auto._saved_stages import SavedStages
 from starling._auto._stage_choice import StageChooser, StageJob
 from starling._auto._stage_report import StageReport
+from starling._base import _timeline
 from starling._base._errors import RunError
-from starling._comm import _timeline
 from starling._ddp._buckets import BucketSizes
 from starling._ddp._finite_check import FiniteCheck
 from starling._ddp._replicas import (

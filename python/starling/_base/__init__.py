@@ -1,1 +1,4 @@
-"""What every other unit builds on: errors, configs, torch's private names and work on a GPU."""
+"""What every other unit builds on: errors, configs, torch's private names and work on a GPU.
+
+`_timeline` records the events that the units above report while profile() runs.
+"""

@@ -15,11 +15,12 @@ from typing import NoReturn, TypeVar
 import torch
 import torch.distributed as dist
 
+from starling._base import _timeline
 from starling._base._errors import RunError
 from starling._base._torch_internals import without_nccl_watchdog
 from starling._base.gpu import _batches, _device
 from starling._base.gpu._pieces import pieces
-from starling._comm import _failure_attribution, _gloo_threads, _timeline, _waits, _watchdog
+from starling._comm import _failure_attribution, _gloo_threads, _waits, _watchdog
 from starling._comm._communicator import Call, Communicator
 from starling._comm._group_pool import ProcessGroupLease
 from starling._comm._script_group_timeouts import ScriptGroupTimeouts

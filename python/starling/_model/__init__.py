@@ -4,6 +4,5 @@ The engine works on two flat vectors: the weights x and the gradients g. `_param
 model's tensors to them, with `_flat_buffers` to move their memory and `_in_place` for GPU tensors
 that need no copy. `_optimizer_patch` and `_wrapper_optimizers` redirect the script's calls of its
 optimizer to Starling, and the engine calls the real optimizer back through `_inner_optimizer`.
-`_shard_layout` and `_shards` serve workers of several processes, `_buffers` synchronizes buffers,
-`_hooks` registers hooks, and `_checks` detects scripts that break a method's assumptions.
+`_hooks` registers hooks on the model and its parameters.
 """

@@ -5,11 +5,10 @@ from collections.abc import Collection, Iterator
 
 import torch
 
-from starling._base import _nested
+from starling._base import _nested, _timeline
 from starling._base._errors import ConfigError
 from starling._base._torch_internals import collectives, has_step_hooks
 from starling._base.gpu import _device
-from starling._comm import _timeline
 from starling._model import _optimizer_kinds, _optimizer_patch
 from starling._model._optimizer_set import OptimizerSet
 from starling._model._parameters import Groups, Parameters, local

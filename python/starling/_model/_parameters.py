@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, TypeGuard
 
 import torch
+from torch.distributed.distributed_c10d import get_process_group_ranks
 from torch.nn.parallel import DistributedDataParallel
 from torch.utils import dlpack
 
@@ -24,8 +25,6 @@ from starling._base._torch_internals import (
 )
 from starling._base.gpu import _device
 from starling._base.gpu._pieces import pieces, zeros
-from starling._comm._node_memory import NodeMemory
-from starling._comm._worker_mesh import ranks_of
 from starling._model import _cuda_graphs, _flat_buffers
 from starling._model._bytes import copy_changes
 
@@ -33,6 +32,8 @@ if TYPE_CHECKING:
     from torch.distributed.tensor import DTensor
 
 Groups = list[dict[str, Any]]
+# Makes a vector from its name, size, type and a function that fills it, or None if it cannot.
+Snapshot = Callable[[str, int, torch.dtype, Callable[[torch.Tensor], None]], torch.Tensor | None]
 
 _HALF = (torch.bfloat16, torch.float16)
 # A checksum on the host takes pieces of this size, because larger ones cost page faults.
@@ -107,14 +108,14 @@ def _check_wrappers(model: torch.nn.Module, group: Sequence[int] | None) -> bool
             raise ConfigError("the model is sharded: give group=, the processes that share it")
         return False
     for wrapper in wrappers:
-        ranks = sorted(ranks_of(wrapper.process_group))
+        ranks = sorted(get_process_group_ranks(wrapper.process_group))
         if ranks != sorted(group):
             raise ConfigError(
                 f"DistributedDataParallel runs over the ranks {ranks}, but group has {list(group)}"
             )
     device_meshes = {id(shard.device_mesh): shard.device_mesh for shard in shards}
     for device_mesh in device_meshes.values():
-        ranks = ranks_of(device_mesh)
+        ranks = device_mesh.mesh.flatten().tolist()
         if set(ranks) != set(group):
             raise ConfigError(
                 f"the model is sharded over the ranks {ranks}, but group has {list(group)}; "
@@ -166,7 +167,7 @@ class Parameters:
         self.model = model
         self.sharded = sharded
         self.needs_g = True
-        self.node_memory: NodeMemory | None = None  # while replicas exchange in lanes
+        self._snapshot: Snapshot | None = None  # while replicas exchange in lanes
         group_of = {p: k for k, group in enumerate(groups) for p in group["params"]}
         names = {p: uncompiled(name) for name, p in model.named_parameters()}
         if any(p not in names for p in group_of):
@@ -413,8 +414,8 @@ class Parameters:
         """Returns the values of x by parameter, without a copy."""
         return self.views_of(self.x)
 
-    def share_copies_in(self, memory: NodeMemory | None) -> None:
-        self.node_memory = memory
+    def share_copies_by(self, snapshot: Snapshot | None) -> None:
+        self._snapshot = snapshot
 
     def copy_to_host(
         self, vector: torch.Tensor | None = None, narrow: bool = False
@@ -432,9 +433,9 @@ class Parameters:
             for source, part in zip(sources, self.views_of(target), strict=True):
                 copy_changes(source, part)
 
-        if self.node_memory is not None:
+        if self._snapshot is not None:
             name = f"weights-{dtype}-{sum(map(checksum, sources))}"
-            shared = self.node_memory.snapshot(name, self._size, dtype, fill)
+            shared = self._snapshot(name, self._size, dtype, fill)
             if shared is not None:
                 return shared
         copy = torch.zeros(self._size, dtype=dtype, device="cpu")

@@ -22,7 +22,6 @@ from starling._base import _torch_internals
 from starling._plugins import _contents
 from starling._plugins._contents import Content
 from starling._plugins._storages import Storage
-from starling._stored import _moved
 
 # Immutable types that can be rebuilt from their str().
 _BY_TEXT: dict[str, Any] = {
@@ -51,6 +50,14 @@ def _look_up(module: str, name: str) -> object:
     for word in name.split("."):
         found = getattr(found, word, None)
     return found
+
+
+def _look_up_in_packages(module: str, name: str) -> object:
+    """Finds what a run has saved that imported the user's file without its package."""
+    modules = [other for other in list(sys.modules) if other.endswith("." + module)]
+    found = [_look_up(other, name) for other in modules]
+    defined = [code for code in found if getattr(code, "__module__", None) in modules]
+    return defined[0] if len(defined) == 1 else None
 
 
 def _torch_type(name: str) -> torch.dtype:
@@ -227,7 +234,7 @@ class Decoder:
             case ["again", number]:
                 return self._decoded[number]
             case ["named", module, name]:
-                found = _look_up(module, name) or _moved.in_packages(module, name, _look_up)
+                found = _look_up(module, name) or _look_up_in_packages(module, name)
                 if not callable(found):
                     raise LookupError(f"{module}.{name}")
                 if not _is_trusted(found):

@@ -14,12 +14,12 @@ from typing import Any
 
 import torch
 
-from starling._base import _config, _warnings
+from starling._base import _config, _timeline, _warnings
 from starling._base._errors import ConfigError
-from starling._comm import _timeline, _worker_mesh
+from starling._base._timeline import Event
+from starling._comm import _worker_mesh
 from starling._comm._communicator import Call
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
-from starling._comm._timeline import Event
 from starling._method.engine._session import Session
 from starling._method.engine._stepper import Stepper
 from starling._profiling import _link_rates, _method_costs

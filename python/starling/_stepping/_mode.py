@@ -2,22 +2,30 @@
 
 import functools
 from collections.abc import Callable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 import torch
 from torch.nn.parallel import DistributedDataParallel
 
-from starling._base import _torch_internals
+from starling._base import _timeline, _torch_internals
 from starling._base._errors import RunError
-from starling._comm import _timeline
 from starling._method.engine._state_reconciler import StateReconciler
 from starling._method.engine._stepper import Phase, Stepper
 from starling._model import _hooks
-from starling._profiling._profile import Profiler
 from starling._stepping._guards import StepGuards
 
 if TYPE_CHECKING:
     from torch.utils.hooks import RemovableHandle
+
+
+class Profiler(Protocol):
+    """Receives the events of each step while profile() records."""
+
+    holds_buckets_back: bool
+
+    def add(self, kind: int, detail: object = None) -> None: ...
+    def end_step(self, stepper: Stepper) -> bool: ...
+    def cancel(self, why: str) -> None: ...
 
 
 class StepMode:

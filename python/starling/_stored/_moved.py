@@ -4,7 +4,6 @@ import functools
 import importlib
 import sys
 import types
-from collections.abc import Callable
 
 # Maps each old module to its current name and its classes.
 _MOVED = {
@@ -27,14 +26,6 @@ def _find(module: str, classes: str, name: str) -> type:
     if name not in classes.split():  # Libraries that search all modules must not import torch.
         raise AttributeError(name)
     return getattr(importlib.import_module(f"starling.{module}"), name.lstrip("_"))
-
-
-def in_packages(module: str, name: str, look_up: Callable[[str, str], object]) -> object:
-    """Finds what a release has saved that imported the user's file without its package."""
-    modules = [other for other in list(sys.modules) if other.endswith("." + module)]
-    found = [look_up(other, name) for other in modules]
-    defined = [code for code in found if getattr(code, "__module__", None) in modules]
-    return defined[0] if len(defined) == 1 else None
 
 
 def forward() -> None:

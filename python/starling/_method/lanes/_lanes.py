@@ -192,11 +192,13 @@ class Lanes:
         self._offsets = [
             dict(zip(lane.params, lane.facts.offsets, strict=True)) for lane in self._lane_plans
         ]
+        memory = None
         if self._shard_layout.replicas is not None:
-            plan.parameters.share_copies_in(NodeMemory(self.executor.intra_group))
+            memory = NodeMemory(self.executor.intra_group)
+            plan.parameters.share_copies_by(memory.snapshot)
         # The lanes of overlapped_diloco update it so rarely that it need not take the GPUs' memory.
         is_on_host = plan.facts.offloads or plan.facts.keeps_local_steps
-        self.state = OuterState(plan.parameters, is_on_host)
+        self.state = OuterState(plan.parameters, is_on_host, memory)
 
     def start(self, local_engine: _engine.LoopWorker) -> None:
         self.state.start(local_engine)
@@ -485,4 +487,4 @@ class Lanes:
             for lane in self.local:
                 lane.close()
             self.state.close()
-        self._parameters.share_copies_in(None)
+        self._parameters.share_copies_by(None)

@@ -6,7 +6,7 @@ from starling import _engine
 from starling._base.gpu import _device
 from starling._base.gpu._pieces import zeros
 from starling._comm._intra_worker_group import IntraWorkerGroup
-from starling._comm._node_memory import MemoryFile
+from starling._comm._node_memory import MemoryFile, NodeMemory
 from starling._method.plan import _engine_state
 from starling._model._parameters import Parameters
 
@@ -21,9 +21,10 @@ class OuterState:
     A state that is not `on_host` stays on the GPU, where each process has its own copy.
     """
 
-    def __init__(self, parameters: Parameters, on_host: bool) -> None:
+    def __init__(self, parameters: Parameters, on_host: bool, memory: NodeMemory | None) -> None:
         self._device = _HOST if on_host else parameters.device
         self._parameters = parameters
+        self._memory = memory if self._device == _HOST else None
         self._engine: _engine.LoopWorker | None = None
         self._vectors: dict[str, torch.Tensor] = {}
         self._files: dict[str, MemoryFile | None] = {}
@@ -72,7 +73,7 @@ class OuterState:
     def begin_update(self, name: str, host_group: IntraWorkerGroup) -> torch.Tensor:
         """Returns the memory for a vector's new values. The first update must write all of them."""
         vector = self._vectors[name]
-        memory = self._parameters.node_memory if self._device == _HOST else None
+        memory = self._memory
         if name not in self._files:
             file = memory.open(name, len(vector) * vector.element_size()) if memory else None
             self._files[name] = file
@@ -97,5 +98,6 @@ class OuterState:
 
     def close(self) -> None:
         self.stop()
+        self._memory = None
         self._files = {}
         self._shared = {}
