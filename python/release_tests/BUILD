@@ -67,6 +67,7 @@ FRAMEWORK_SITES = [
 
 GPU_METHODS = [
     "gpu_combinations_test.py",
+    "gpu_ddp_habits_test.py",
     "gpu_frameworks_test.py",
     "gpu_methods_test.py",
     "gpu_python_methods_test.py",

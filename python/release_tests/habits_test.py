@@ -269,11 +269,9 @@ class BuffersAndGradientsTest(unittest.TestCase):
             def script(wrap, broadcast=broadcast):
                 model = Centred()
                 loop = wrap(model, adamw(model), broadcast_buffers=broadcast)
-                train(*loop[:2]).eval()
-                with torch.no_grad():
-                    return torch.cat(
-                        [flat(model), loss(loop.model, 9)[None], model.norm.running_var]
-                    )
+                last_loss = loss(train(*loop[:2]), 9).detach()
+                buffers = [model.norm.running_var, model.centre, model.drift]
+                return torch.cat([flat(model), last_loss[None], *buffers])
 
             assert_as_plain(script, ["allreduce"], 1e-10)
 

@@ -39,17 +39,17 @@ class JobStoreTest(unittest.TestCase):
         self.assertEqual(self.store.add("key", 2), 3)
         self.assertEqual(self.store.count("key"), 3)
 
-    def test_the_first_writer_wins(self):
-        self.assertEqual(self.store.set_if_absent("key", "first"), "first")
-        self.assertEqual(self.store.set_if_absent("key", "second"), "first")
-        self.assertEqual(self.store.get("key"), "first")
+    def test_the_first_writer_wins_and_the_last_leaves_no_key(self):
+        for value in "first", "second", "third":
+            self.assertEqual(self.store.first_of("key", value, callers=3), "first")
+        self.assertEqual(self.backend.num_keys(), 0)
 
     def test_a_first_writer_that_dies_blocks_nobody(self):
         with mock.patch.object(self.store, "set"):
-            self.store.set_if_absent("key", "first")
+            self.store.first_of("key", "first", callers=2)
         with mock.patch.object(_store, "TIMEOUT_SECONDS", 0):
             with self.assertRaisesRegex(RuntimeError, "first writer of job/key"):
-                self.store.set_if_absent("key", "second")
+                self.store.first_of("key", "second", callers=2)
 
 
 class WithoutCheckTest(JobStoreTest):

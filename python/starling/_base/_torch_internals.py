@@ -57,6 +57,7 @@ _MISPLACES = f"{_CHECKPOINT} may mix up the workers' states"
 # "module:path" of a class or function, the names that it has or uses, and the cost of their loss.
 _NEEDS = [
     ("torch:Tensor", "_version _indices _values", _FAILS),
+    ("torch:Tensor", "_post_accumulate_grad_hooks", _FAILS),
     ("torch:_C", "_current_autograd_node", "reentrant checkpointing reduces gradients too early"),
     ("torch:", "_foreach_add_ _foreach_div_ _foreach_mul_ _foreach_sub_ _foreach_zero_", _FAILS),
     ("torch:_C", "_will_engine_execute_node", "an unused parameter delays the all-reduce"),
@@ -282,6 +283,11 @@ def loader_workers() -> list[BaseProcess]:
 # Autograd.
 
 
+def is_last_gradient_hook(parameter: torch.Tensor, handle: RemovableHandle) -> bool:
+    """Returns whether no hook was registered after this post-accumulate-grad hook."""
+    return next(reversed(parameter._post_accumulate_grad_hooks)) == handle.id
+
+
 def after_backward(callback: Callable[[], None]) -> None:
     torch.autograd.Variable._execution_engine.queue_callback(callback)
 
@@ -420,7 +426,10 @@ def new_group_among(
     c10d._process_group_name = lambda *_, **__: name  # type: ignore[assignment]
     default.bound_device_id = None
     try:
-        group = dist.new_group(ranks, timeout, backend, use_local_synchronization=True)
+        # Without a device, torch would guess one from the rank.
+        group = dist.new_group(
+            ranks, timeout, backend, use_local_synchronization=True, device_id=device
+        )
         return cast(dist.ProcessGroup, group)
     finally:
         c10d._process_group_name = make_name

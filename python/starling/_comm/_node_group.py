@@ -1,11 +1,13 @@
 """The process group of a node, which group="node" makes a worker."""
 
+import datetime
 import weakref
 from typing import NamedTuple
 
 import torch
 import torch.distributed as dist
 
+from starling._base import _torch_internals
 from starling._comm import _nodes
 from starling._comm._worker_mesh import check_distributed, gather
 
@@ -48,7 +50,9 @@ def group_of_node(device: torch.device) -> "dist.ProcessGroup":
     job = dist.group.WORLD
     assert job is not None
     if job not in _groups:
-        own, _ = dist.new_subgroups_by_enumeration(layout.parts)
+        # torch would give the group its default time limit, and not the job's.
+        timeout = datetime.timedelta(seconds=_torch_internals.default_timeout(device))
+        own, _ = dist.new_subgroups_by_enumeration(layout.parts, timeout or None)
         assert isinstance(own, dist.ProcessGroup)  # Every rank is in a part.
         _groups[job] = own
     return _groups[job]

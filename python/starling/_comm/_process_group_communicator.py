@@ -386,7 +386,7 @@ class ProcessGroupCommunicator(Communicator):
 
     def _current_group(self) -> "dist.ProcessGroup":
         # A step's collective must not be matched with another worker's call between steps.
-        return self._main if self.progress.is_ending_step else self._between_steps
+        return self._main if self.progress.has_step_collectives else self._between_steps
 
     def sum(self, values: torch.Tensor) -> torch.Tensor:
         self.wait(self.start_sum(values))

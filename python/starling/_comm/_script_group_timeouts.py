@@ -30,7 +30,7 @@ class ScriptGroupTimeouts:
         self._progress = progress
         self._device = device
         self._limit = limit
-        self._barriers = itertools.count()
+        self._barriers = itertools.count(1)
         worker_ranks = set(progress.mesh.worker_ranks)
         # Each group's number of collectives at its last extension.
         self._extended_at: weakref.WeakKeyDictionary[dist.ProcessGroup, int]
@@ -58,13 +58,14 @@ class ScriptGroupTimeouts:
         """
         store = self._progress.store
         mesh = self._progress.mesh
-        key = f"barrier/{mesh.worker}/{next(self._barriers)}"
+        key = f"barrier/{mesh.worker}"
+        arrivals = next(self._barriers) * len(mesh.worker_ranks)
         seconds = self._limit.total_seconds()
         failure: str | None = None
 
         def has_ended() -> bool:
             nonlocal failure
-            if store.count(key) >= len(mesh.worker_ranks):
+            if store.count(key) >= arrivals:
                 return True
             failure = store.get("failure")
             return bool(failure)

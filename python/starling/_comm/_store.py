@@ -49,14 +49,18 @@ class JobStore:
         if not self._has_check:
             self.add(f"{key}/is set")
 
-    def set_if_absent(self, key: str, value: str) -> str:
-        """Lets the first caller win, and returns that caller's value."""
+    def first_of(self, key: str, value: str, callers: int) -> str:
+        """Returns the value of the first caller. The last of the `callers` removes the key."""
         if self.add(f"{key}/writers") == 1:
             self.set(key, value)
-            return value
-        if not poll(lambda: self._is_set(key), TIMEOUT_SECONDS, pause=0.001, max_pause=0.1):
+        elif poll(lambda: self._is_set(key), TIMEOUT_SECONDS, pause=0.001, max_pause=0.1):
+            value = self.get_existing(key).decode()
+        else:
             raise RuntimeError(f"the first writer of {self._key(key)} has not set it")
-        return self.get_existing(key).decode()
+        if self.add(f"{key}/readers") == callers:
+            for suffix in "", "/is set", "/writers", "/readers":
+                self._store.delete_key(self._key(key + suffix))
+        return value
 
     def _is_set(self, key: str) -> bool:
         if self._has_check:

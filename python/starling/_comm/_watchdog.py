@@ -58,7 +58,7 @@ class CommProgress:
         self.store = mesh.job_store()
         self.engine_steps = 0  # that the engine has ended
         self._in_step = False
-        self.is_ending_step = False
+        self.has_step_collectives = False  # and not those of a call between steps
         self.calls = 0  # that have begun
         self._call = ""  # the one whose beginning this process waits for
         self.wait: Wait | None = None
@@ -84,12 +84,22 @@ class CommProgress:
         self._in_step = in_step
 
     @contextlib.contextmanager
+    def ahead_of_step(self) -> Iterator[None]:
+        """Encloses a collective that belongs to the next step."""
+        was_in_step = self._in_step
+        self._in_step = True
+        self.has_step_collectives = True
+        yield
+        self._in_step = was_in_step
+        self.has_step_collectives = False
+
+    @contextlib.contextmanager
     def ending_step(self) -> Iterator[None]:
-        self.is_ending_step = True
+        self.has_step_collectives = True
         yield
         self.engine_steps += 1
         self._in_step = False
-        self.is_ending_step = False
+        self.has_step_collectives = False
 
     def set_wait(self, wait: Wait | None) -> None:
         self.wait = wait

@@ -1,5 +1,6 @@
 """Synchronizes a model's buffers during training."""
 
+import enum
 import functools
 from typing import Any, NamedTuple
 
@@ -19,6 +20,14 @@ def _is_dense(buffer: torch.Tensor | None) -> bool:
         and local(buffer).numel() > 0
         and 0 not in buffer.stride()
     )
+
+
+class BufferKind(enum.Flag):
+    """Separates the buffers that only their layer uses from those that a script may use too."""
+
+    STATISTICS = enum.auto()  # of batch norm and instance norm
+    OTHERS = enum.auto()
+    ALL = STATISTICS | OTHERS
 
 
 class _TensorSpec(NamedTuple):
@@ -54,47 +63,59 @@ class BufferSync:
         self._flags: dict[tuple[bool, ...], torch.Tensor] = {}
         self._persistent_slots: list[tuple[dict[str, Any], str]] = []
         self._persistent_names: list[str] = []  # by slot
+        self._persistent_kinds: list[BufferKind] = []  # by slot
+        self._kinds = BufferKind(0)
         # A non-persistent buffer may be a cache, which can grow in one worker alone.
         self._cache_slots: list[tuple[dict[str, Any], str, _TensorSpec]] = []
         self.backup = BufferBackup(functools.partial(_floating_point, self._persistent_slots))
         ignored_ids = ignored(model)
         for prefix, module in model.named_modules():
             registry, non_persistent = _torch_internals.buffers_of(module)
+            is_norm = hasattr(module, "track_running_stats")
+            kind = BufferKind.STATISTICS if is_norm else BufferKind.OTHERS
             for name, buffer in registry.items():
                 if id(buffer) in ignored_ids:
                     continue
                 if name not in non_persistent:
                     self._persistent_slots.append((registry, name))
                     self._persistent_names.append(f"{prefix}.{name}" if prefix else name)
+                    self._persistent_kinds.append(kind)
+                    self._kinds |= kind
                 elif spec := _spec_of(buffer):
                     self._cache_slots.append((registry, name, _TensorSpec(*spec)))
+                    self._kinds |= BufferKind.OTHERS
 
     def __bool__(self) -> bool:
-        return bool(self._persistent_slots or self._cache_slots)
+        return bool(self._kinds)
 
-    def _persistent(self) -> list[torch.Tensor]:
+    def has(self, kinds: BufferKind) -> bool:
+        return bool(self._kinds & kinds)
+
+    def _persistent(self, kinds: BufferKind) -> list[torch.Tensor]:
+        slots = zip(self._persistent_slots, self._persistent_kinds, strict=True)
         return [
             local(registry[name])
-            for registry, name in self._persistent_slots
-            if _is_dense(registry.get(name))
+            for (registry, name), kind in slots
+            if kind in kinds and _is_dense(registry.get(name))
         ]
 
-    def broadcast(self, comm: Communicator, worker: int) -> None:
+    def broadcast(
+        self, comm: Communicator, worker: int, kinds: BufferKind = BufferKind.ALL
+    ) -> None:
         """Gives all workers the buffers of `worker`, in one message."""
-        fits = tuple(
-            _spec_of(registry.get(name)) == spec for registry, name, spec in self._cache_slots
-        )
+        cache_slots = self._cache_slots if BufferKind.OTHERS in kinds else []
+        fits = tuple(_spec_of(registry.get(name)) == spec for registry, name, spec in cache_slots)
         caches = [
             local(registry[name])
             if fit
             else torch.zeros(spec.shape, dtype=spec.dtype, device=self._device)
-            for (registry, name, spec), fit in zip(self._cache_slots, fits, strict=True)
+            for (registry, name, spec), fit in zip(cache_slots, fits, strict=True)
         ]
         received = [cache.clone() for cache in caches]
         if fits not in self._flags:
             self._flags[fits] = torch.tensor(fits, dtype=torch.bool, device=self._device)
         source_fits = self._flags[fits].clone()
-        tensors = [*self._persistent(), *received]
+        tensors = [*self._persistent(kinds), *received]
         if fits:
             tensors.append(source_fits)
         if not tensors:

@@ -61,12 +61,33 @@ class BeforeForward:
             self._call()
 
 
+def _register_as_last(parameter: torch.Tensor, hook: Callable[..., None]) -> RemovableHandle:
+    """Runs `hook` after the script's own hooks, also after those that it registers later."""
+
+    @not_compiled  # A compiled function that calls backward() would have it traced.
+    def run_last(tensor: torch.Tensor) -> None:
+        is_last = _torch_internals.is_last_gradient_hook(tensor, handle)
+        node = None if is_last else _torch_internals.running_node()
+        if node is None:
+            hook(tensor)
+            return
+
+        def after_node(*_: object) -> None:
+            once.remove()
+            hook(tensor)
+
+        once = node.register_hook(after_node)
+
+    handle: RemovableHandle = parameter.register_post_accumulate_grad_hook(run_last)
+    return handle
+
+
 def after_gradient(parameter: torch.Tensor, hook: Callable[..., None]) -> RemovableHandle:
     """Calls `hook` after each accumulation of the gradient, even if `parameter` is frozen now."""
     requires_grad_before = parameter.requires_grad
     parameter.requires_grad_()
     if HAS_GRADIENT_HOOKS:
-        handle = parameter.register_post_accumulate_grad_hook(hook)
+        handle = _register_as_last(parameter, hook)
     else:
         with torch.enable_grad():
             view_node = parameter.view_as(parameter).grad_fn

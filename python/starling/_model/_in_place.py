@@ -28,6 +28,8 @@ class InPlaceParameters(CopiedParameters):
     _x_views: list[torch.Tensor]
 
     def _allocate_vectors(self, gradients_only: bool) -> None:
+        if not gradients_only:
+            self.check_untied()
         self._x_is_stale = True
         size = self._size * torch.finfo(self._engine_dtype).bits // 8
         scattered = _device.Scattered(self._engine_dtype, self._parts)

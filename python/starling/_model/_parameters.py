@@ -242,6 +242,27 @@ class Parameters:
                 "parameters must be on one device"
             )
 
+    def check_untied(self) -> None:
+        """Refuses a tensor that shares memory with a trained one, since x holds each by itself."""
+        trained = set(map(id, self.params))
+        spans = []
+        for name, tensor in (*self.model.named_parameters(), *self.model.named_buffers()):
+            values = local(tensor)
+            if type(values) is torch.Tensor and values.layout == torch.strided and values.numel():
+                # The columns of one matrix interleave, and share nothing.
+                size = values.numel() * values.element_size() if values.is_contiguous() else 1
+                spans.append((values.data_ptr(), size, name, id(tensor) in trained))
+        spans.sort()
+        for index, (start, size, name, is_trained) in enumerate(spans):
+            end = bisect.bisect_left(spans, (start + size,))
+            for *_, other, is_other_trained in spans[index + 1 : end]:
+                if is_trained or is_other_trained:
+                    raise ConfigError(
+                        f"{name} and {other} share their memory, and this method would untie "
+                        "them. To tie them, assign the parameter itself and not its data. "
+                        "Otherwise give one of them a clone()"
+                    )
+
     def for_engine(self) -> list[tuple[str, tuple[int, ...], int]]:
         """Returns each tensor's name, shape in the order of memory, and group."""
         return [
@@ -334,7 +355,8 @@ class Parameters:
 
     def _allocate_g(self) -> torch.Tensor:
         self._g = zeros(self._size, self._engine_dtype, self.device)
-        self._g_views = self.views_of(self._g)
+        # Scripts may call detach_() on a gradient, which autograd refuses for a view.
+        self._g_views = [view.detach() for view in self.views_of(self._g)]
         self._trimmer = _flat_buffers.HeapTrimmer(self._g)
         return self._g
 
@@ -368,6 +390,7 @@ class Parameters:
     def flatten(self, offsets: Sequence[int], size: int) -> None:
         """Makes x hold the parameters. A later plan with the same layout finds them in place."""
         self._offsets = offsets
+        self.check_untied()
         if not self.is_copy:
             self._x = _flat_buffers.vector_for(self.params, offsets, size)
         # Each view needs a storage of its own. Otherwise saving one tensor would save all, and

@@ -43,7 +43,7 @@ class FrozenDriftCheck:
         reference = self._initial  # Sites share no store, so there any change counts.
         if not is_site:
             key = f"frozen/{session.comm.progress.calls}/{step}"
-            first = with_timeout(lambda: store.set_if_absent(key, json.dumps(own)))
+            first = with_timeout(lambda: store.first_of(key, json.dumps(own), session.mesh.workers))
             reference = json.loads(first or "{}")
         for name, value in own.items():
             if not math.isclose(value, reference.get(name, value), rel_tol=1e-9, abs_tol=1e-9):

@@ -5,6 +5,7 @@ import torch
 from starling._base import _warnings
 from starling._base._errors import RunError
 from starling._method import _checks
+from starling._method._buffers import BufferKind
 from starling._method.engine._session import Session
 
 
@@ -24,6 +25,14 @@ class StepGuards:
         """Creates the checks for the parameters of the session's current plan."""
         comm = self._session.comm
         parameters = self._session.parameters
+        facts = self._session.facts
+        # No collective of a script reaches other sites, so there all buffers wait for the step.
+        self.shares_before_forward = (
+            self._session.options.broadcast_buffers
+            and facts.workers_are_equal
+            and not facts.is_elastic
+            and self._session.buffers.has(BufferKind.OTHERS)
+        )
         self._edit_check = _checks.WeightEditCheck(comm, parameters)
         self._equality_check = _checks.ReplicaEqualityCheck(
             comm, parameters, self._session.mesh.has_gpus
@@ -107,12 +116,18 @@ class StepGuards:
                 "to Starling, and back to True before the last piece"
             )
 
-    def broadcast_buffers(self, active: list[int] | None) -> None:
+    def broadcast_buffers(
+        self, active: list[int] | None, kinds: BufferKind = BufferKind.ALL
+    ) -> None:
         session = self._session
-        if session.options.broadcast_buffers and session.buffers:
-            session.buffers.broadcast(session.comm, max(active or [0]))
+        if session.options.broadcast_buffers and session.buffers.has(kinds):
+            session.buffers.broadcast(session.comm, max(active or [0]), kinds)
 
-    def keep_equal(self) -> None:
+    def broadcast_before_forward(self) -> None:
+        with self._session.abort_on_error(), self._session.comm.progress.ahead_of_step():
+            self.broadcast_buffers(None, BufferKind.OTHERS)
+
+    def keep_equal(self, only_statistics: bool) -> None:
         """Ends a step of a method whose workers are equal."""
-        self.broadcast_buffers(None)
+        self.broadcast_buffers(None, BufferKind.STATISTICS if only_statistics else BufferKind.ALL)
         self._equality_check.tick()

@@ -47,6 +47,7 @@ class StepMode:
         self.follows_forward = False  # whether the model has run since the last step
         self._syncs = True  # False in no_sync()
         self._sends_in_backward = False
+        self._has_shared_buffers = False  # in this step
         self.join(None)
 
     def start(self) -> None:
@@ -68,10 +69,9 @@ class StepMode:
                     _torch_internals.before_save(module, _hooks.weakly(session.before_save))
                 )
         if not session.options.is_module:
+            is_optional = self._FORWARD_IS_OPTIONAL and not self._guards.shares_before_forward
             for module in roots:
-                hook = _hooks.BeforeForward(
-                    _hooks.weakly(self._on_forward_of_model), self._FORWARD_IS_OPTIONAL
-                )
+                hook = _hooks.BeforeForward(_hooks.weakly(self._on_forward_of_model), is_optional)
                 hooks.append(_torch_internals.before_forward(module, hook))
         self._hook_for_profile()
         return hooks + self._hook_gradients() if session.parameters.needs_g else hooks
@@ -80,8 +80,7 @@ class StepMode:
         on_gradient = self._gradient_hook()
         if on_gradient is None:
             return []
-        # A compiled function that calls backward() would have the hook traced.
-        on_gradient = _hooks.not_compiled(_hooks.weakly(on_gradient))
+        on_gradient = _hooks.weakly(on_gradient)
         return [
             _hooks.after_gradient(parameter, functools.partial(on_gradient, index))
             for index, parameter in enumerate(self._session.parameters.params)
@@ -168,6 +167,22 @@ class StepMode:
         session = self._session
         return bool(self._announce and session.facts.workers_are_equal and session.buffers)
 
+    def _share_buffers(self) -> None:
+        """Broadcasts before a step's first forward pass the buffers that a script may use itself.
+
+        Until then each worker has its own values, as under DDP, such as counts that it adds up.
+        """
+        phase = self._stepper.phase
+        is_new_step = phase is Phase.REDUCED or not self._has_shared_buffers
+        is_between_passes = phase in (Phase.IDLE, Phase.BEGUN, Phase.REDUCED)
+        is_due = is_new_step and is_between_passes and not self._announce
+        if is_due and self._guards.shares_before_forward:
+            self._reconciler.restore_own_weights()
+            # A method may start only in the first step(), and its workers start out equal.
+            if self._stepper.steps or self._session.options.gradients_only:
+                self._guards.broadcast_before_forward()
+            self._has_shared_buffers = True
+
     def _on_forward_of_model(self) -> None:
         wrapper = _torch_internals.running_ddp()
         if wrapper is not None and self._session.options.group is None:
@@ -177,11 +192,13 @@ class StepMode:
                     "gradient; leave that out, or use starling.hf.Trainer, "
                     "starling.accelerate.prepare, or Starling's strategy for Lightning or Fabric"
                 )
+        self._share_buffers()
         self._on_forward()
 
     def on_forward_of_wrapper(self, syncs: bool, is_training: bool) -> None:
         self._syncs = syncs
         if is_training:
+            self._share_buffers()
             self._on_forward()
 
     def note_forward(self) -> None:
@@ -242,6 +259,7 @@ class StepMode:
             session.parameters.write()
         stepper.after_script_step()
         self._sends_in_backward = False
+        self._has_shared_buffers = False
         self.follows_forward = False
 
     def before_own_update(self) -> None:
@@ -255,6 +273,8 @@ class StepMode:
         if stepper.phase is Phase.AVERAGED:
             raise RunError("step() was called inside averaged(), where the model is the average")
         session.check_usable()
+        if stepper.phase is Phase.IDLE:  # A worker that skips the step makes no forward pass.
+            self._share_buffers()
         self._reconcile_before_step()
         session.plan.check_optimizer(session.groups())
         stepper.set_lrs()
@@ -296,7 +316,7 @@ class StepMode:
             if not self._session.facts.workers_are_equal:
                 session.average_buffers(stepper.steps)
             elif self._active is None:
-                self._guards.keep_equal()
+                self._guards.keep_equal(only_statistics=self._has_shared_buffers)
         self._end_step_of_profile()
 
     def _end_step_of_profile(self) -> None:

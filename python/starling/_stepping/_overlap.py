@@ -33,6 +33,7 @@ class _BucketedMode(StepMode):
         super().__init__(stepper, reconciler, guards)
         self._seen: set[int] = set()  # the parameters that this backward pass has completed
         self._is_unreduced = False  # The model has gradients that no step has taken.
+        self._streams: set[torch.cuda.Stream] = set()  # that have made this pass's gradients
 
     def _reconcile_before_forward(self) -> None:
         super()._reconcile_before_forward()
@@ -64,18 +65,28 @@ class _BucketedMode(StepMode):
                 )
         session.parameters.collect(index)
         self._seen.add(index)
+        if session.parameters.device.type == "cuda":
+            self._streams.add(torch.cuda.current_stream(session.parameters.device))
         pending_counts = self._pending_counts
         bucket = session.parameters.bucket_of[index]
         pending_counts[bucket] -= 1
         if self.profiler is not None and self.profiler.holds_buckets_back:
             return  # The buckets are sent when the backward pass has ended.
         if bucket == stepper.next_bucket and pending_counts[bucket] == 0:
+            self._await_other_streams()
             with session.abort_on_error():
                 while (
                     stepper.next_bucket < len(pending_counts)
                     and pending_counts[stepper.next_bucket] == 0
                 ):
                     stepper.mark_bucket_ready()
+
+    def _await_other_streams(self) -> None:
+        """A gradient is made on the stream of its forward pass, and a bucket may have several."""
+        if len(self._streams) > 1:
+            current = torch.cuda.current_stream(self._session.parameters.device)
+            for stream in self._streams - {current}:
+                current.wait_stream(stream)
 
     def _reduce_again(self) -> None:
         self._stepper.enter(Phase.IDLE)  # Averaging the mean once more leaves it as it is.
@@ -100,11 +111,28 @@ class _BucketedMode(StepMode):
     def _end_in_engine(self) -> None:
         super()._end_in_engine()
         self._seen.clear()
+        self._streams.clear()
         self._is_unreduced = False
 
 
 class InBackwardMode(_BucketedMode):
     """The step mode of in_backward=True, in which the backward pass also makes the update."""
+
+    def _gradient_states(self) -> set[tuple[int, int, int]]:
+        """Returns the index, the address and the count of edits of each gradient."""
+        gradients = enumerate(parameter.grad for parameter in self._session.parameters.params)
+        return {
+            (index, gradient.data_ptr(), _torch_internals.version(gradient))
+            for index, gradient in gradients
+            if gradient is not None
+        }
+
+    def _reduce(self) -> None:
+        super()._reduce()
+        self._applied_gradients = self._gradient_states()
+
+    def _are_gradients_edited(self) -> bool:
+        return not self._gradient_states() <= self._applied_gradients
 
     def _reduce_again(self) -> None:
         raise RunError(
@@ -117,7 +145,7 @@ class InBackwardMode(_BucketedMode):
 
     def _update(self, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> None:
         is_reduced = self._stepper.phase is Phase.REDUCED
-        if found_inf is not None or (is_reduced and self._session.parameters.has_new_gradients):
+        if found_inf is not None or (is_reduced and self._are_gradients_edited()):
             raise RunError(
                 "with in_backward the update is made when backward() returns; leave it out to "
                 "clip or scale gradients"
@@ -202,10 +230,14 @@ class GradientsOnlyMode(DeferredUpdateMode):
         phase = self._stepper.phase
         if phase is Phase.REDUCED:
             self._stepper.enter(Phase.IDLE)
+            self._has_shared_buffers = False
         elif phase is not Phase.AVERAGED and self._syncs and is_training and not self._announce:
             with self._session.abort_on_error():  # DDP does so between two forward passes too.
                 self.broadcast_buffers()
-        super().on_forward_of_wrapper(syncs, is_training=True)
+        if is_training:
+            self._share_buffers()
+        self._syncs = syncs
+        self._on_forward()
 
     def before_unpatched_step(self) -> None:
         if self._is_unreduced:
@@ -213,4 +245,5 @@ class GradientsOnlyMode(DeferredUpdateMode):
             self._reduce()
         self._stepper.after_step_without_engine()
         self._syncs = False
+        self._has_shared_buffers = False
         self.follows_forward = False

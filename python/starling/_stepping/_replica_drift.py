@@ -64,7 +64,7 @@ class ReplicaDriftCheck:
         self._session = stepper.session
         self._line = _warnings.script_line()  # At exit no script is running.
         self._rates: list[float] = []
-        self._has_found_rate_mismatch = False
+        self._compared_key = ""
         # The step of the latest event of each kind, or -1.
         self._stepped_at = -1
         self._averaged_at = -1
@@ -117,19 +117,21 @@ class ReplicaDriftCheck:
     def _compare_rates(self, line: _warnings.Line | None) -> None:
         """Compares the learning rates with those of the first worker that reached this step."""
         session = self._session
-        if self._has_found_rate_mismatch or not self._rates or session.mesh.workers == 1:
+        if not self._rates or session.mesh.workers == 1:
             return
         progress = session.comm.progress
         rates = [f"{rate:.6g}" for rate in self._rates]
         store = self._peer_store()
         key = f"rates/{progress.calls}/{self._stepped_at}"
+        if key == self._compared_key:
+            return
+        self._compared_key = key
 
         def find_mismatch() -> tuple[int, str, str] | None:
             report = json.dumps([session.mesh.worker, rates])
-            worker, peer_rates = json.loads(store.set_if_absent(key, report))
+            worker, peer_rates = json.loads(store.first_of(key, report, session.mesh.workers))
             for rate, peer_rate in zip(rates, peer_rates, strict=False):
                 if rate != peer_rate:
-                    self._has_found_rate_mismatch = True
                     is_first_to_warn = progress.store.add("rates/told") == 1
                     return (worker, rate, peer_rate) if is_first_to_warn else None
             return None
