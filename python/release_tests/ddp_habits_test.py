@@ -239,10 +239,11 @@ class JobTest(unittest.TestCase):
     def test_the_store_does_not_grow_with_mixings_and_averages(self):
         os.environ["LOCAL_WORLD_SIZE"] = "2"
         store = dist.distributed_c10d._get_default_store()
-        for method in "diloco", "gossip":
+        every = {"mixing.every_steps": 2}
+        for method in "diloco", "gossip", "slow_link":
             model = net()
             model[0].bias.requires_grad_(False)
-            loop = wrap("DataParallel", model, adamw(model), method, group="node")
+            loop = wrap("DataParallel", model, adamw(model), method, group="node", set=every)
             counts = []
             for _ in range(6):
                 train(*loop[:2], range(7))

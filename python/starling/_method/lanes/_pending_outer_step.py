@@ -33,7 +33,7 @@ class PendingOuterStep:
         self._intra_group = intra_group
         self._device = device
         self._thread = DaemonExecutor()
-        self._store = mesh.new_worker_store()  # It counts each outer step's requests to drain.
+        self._store = mesh.new_worker_store()  # It names the latest outer step to drain.
         self._stream = _device.stream(device, is_new=True)
         self._outer_step = 0
         self._wake = threading.Event()
@@ -74,7 +74,7 @@ class PendingOuterStep:
     def _watch(self, drain: Callable[[IntraWorkerGroup], None]) -> None:
         try:
             is_last_check = False
-            while not self._store.count(str(self._outer_step)):
+            while self._store.get("drain") != str(self._outer_step):
                 if is_last_check:
                     return
                 is_last_check = self._wake.wait(_POLL_SECONDS)
@@ -92,7 +92,7 @@ class PendingOuterStep:
         """Asks all ranks to drain the outer step, and waits until this one has."""
         if self._draining is not None:
             if not self._draining.done():
-                self._store.add(str(self._outer_step))
+                self._store.set("drain", str(self._outer_step))
             self._wake.set()
             self._draining.result()
 
