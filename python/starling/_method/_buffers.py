@@ -59,8 +59,6 @@ class BufferSync:
 
     def __init__(self, model: torch.nn.Module, device: torch.device) -> None:
         self._device = device
-        # These are cached, because a copy to the GPU would block the host.
-        self._flags: dict[tuple[bool, ...], torch.Tensor] = {}
         self._persistent_slots: list[tuple[dict[str, Any], str]] = []
         self._persistent_names: list[str] = []  # by slot
         self._persistent_kinds: list[BufferKind] = []  # by slot
@@ -112,9 +110,10 @@ class BufferSync:
             for (registry, name, spec), fit in zip(cache_slots, fits, strict=True)
         ]
         received = [cache.clone() for cache in caches]
-        if fits not in self._flags:
-            self._flags[fits] = torch.tensor(fits, dtype=torch.bool, device=self._device)
-        source_fits = self._flags[fits].clone()
+        source_fits = torch.ones(len(fits), dtype=torch.bool, device=self._device)
+        for index, fit in enumerate(fits):
+            if not fit:
+                source_fits[index].zero_()  # A copy to the GPU would block the host.
         tensors = [*self._persistent(kinds), *received]
         if fits:
             tensors.append(source_fits)
@@ -126,8 +125,8 @@ class BufferSync:
         comm.broadcast(flat, worker)
         for tensor, values in zip(tensors, flat.split([*map(len, parts)]), strict=True):
             tensor.copy_(values.view(tensor.dtype).view(tensor.shape))
-        for cache, source_cache, fit in zip(caches, received, source_fits, strict=True):
-            cache.copy_(torch.where(fit.to(cache.device), source_cache, cache))
+        for cache, source_cache, flag in zip(caches, received, source_fits, strict=True):
+            cache.copy_(torch.where(flag.to(cache.device), source_cache, cache))
 
     def averaged_buffers(self) -> list[torch.Tensor]:
         return [*_floating_point(self._persistent_slots).values()]
