@@ -15,8 +15,7 @@ from unittest import mock
 import starling
 import torch
 import torch.distributed as dist
-from starling._base import _installation
-from starling._base import _timeline
+from starling._base import _installation, _timeline
 from starling._profiling import _link_rates, _profile
 from workers import assert_same, net, on, own_sgd, train
 

@@ -139,22 +139,15 @@ class StepTimer:
 
     def gather(self, may_idle: bool, total_steps: float) -> dict[int, WorkerTimes]:
         """Returns the times of each member that has not been lost. All members call it."""
-        session = self._session
-        own = self.of_worker(may_idle, total_steps)
-        table = torch.zeros(session.facts.workers, 1 + len(own), dtype=torch.float64, device="cpu")
-        table[session.plan.worker] = table.new_tensor([1, *own])
-        session.comm.sum(table.view(-1))
-        rows = enumerate(table.tolist())
-        return {worker: WorkerTimes(*times) for worker, (is_there, *times) in rows if is_there}
+        rows = self._session.gather(self.of_worker(may_idle, total_steps))
+        return {worker: WorkerTimes(*times) for worker, times in rows.items()}
 
     def gather_most_overlap_ms(self) -> float:
         """Returns the least of the members' (SynchronizationWatch). All of them call it."""
-        session = self._session
         if not self._synchronizations.applies:
             return math.inf
-        table = torch.zeros(session.facts.workers, dtype=torch.float64, device="cpu")
-        table[session.plan.worker] = self._synchronizations.most_overlap_ms()
-        return float(session.comm.sum(table).min())
+        rows = self._session.gather([self._synchronizations.most_overlap_ms()])
+        return min(ms for (ms,) in rows.values())
 
     def _update_ms(self) -> float:
         return statistics.median_low(self._updates_ms or [0])

@@ -59,15 +59,9 @@ class _LoadReports:
         self._store.set(str(self._mesh.rank), json.dumps(report))
 
     def _await_report(self, worker: int, timeout: float) -> str | None:
-        report: str | None = None
-
-        def fetch() -> bool:
-            nonlocal report
-            report = self._store.get(str(self._mesh.peer_ranks[worker]))
-            return report is not None
-
-        poll(fetch, timeout)
-        return report
+        key = str(self._mesh.peer_ranks[worker])
+        poll(lambda: self._store.get(key) is not None, timeout)
+        return self._store.get(key)
 
     def collect(self, workers: range) -> list[_LoadReport]:
         """Returns the reports of those `workers` that publish one in time."""

@@ -54,15 +54,6 @@ class AverageScreen:
         is_finite = self._are_weights_finite() and all(map(math.isfinite, magnitudes))
         return session.sum_in_worker(not is_finite) > 0
 
-    def _gather(self, numbers: list[float]) -> dict[int, list[float]]:
-        session = self._session
-        table = torch.zeros(
-            session.facts.workers, 1 + len(numbers), dtype=torch.float64, device="cpu"
-        )
-        table[session.plan.worker] = table.new_tensor([1, *numbers])
-        session.comm.sum(table.view(-1))
-        return {worker: row[1:] for worker, row in enumerate(table.tolist()) if row[0]}
-
     def _norm_in_worker(self, tensors: Iterable[torch.Tensor]) -> float:
         session = self._session
         squares = _squared_norm(tensors)
@@ -108,7 +99,7 @@ class AverageScreen:
         if anchor is None:
             average()
             return
-        rows = self._gather(self._graded_distance(anchor, is_loaded))
+        rows = session.gather(self._graded_distance(anchor, is_loaded))
         self._left_out = self._outliers(rows)
         self._screened_at = self._stepper.steps
         self._tell(self._left_out, "weights")
@@ -128,7 +119,7 @@ class AverageScreen:
         magnitudes = _buffer_backup.magnitudes(session.buffers.averaged_buffers())
         if not magnitudes:
             return
-        rows = self._gather(magnitudes)
+        rows = session.gather(magnitudes)
         grade = (
             _engine.UNUSUAL_NORM
             if session.facts.algorithm_number("spike_factor")

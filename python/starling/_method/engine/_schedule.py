@@ -81,6 +81,15 @@ def read_choices(entries: Any) -> list[Choice]:
     return choices
 
 
+def _numbers_of(kind: Any, saved: dict[str, Any]) -> dict[str, Any]:
+    """Returns those fields of a dataclass that are numbers or flags, each in its declared type."""
+    return {
+        field.name: field.type(saved[field.name])
+        for field in dataclasses.fields(kind)
+        if field.type in (bool, float, int) and callable(field.type)
+    }
+
+
 _REVIEWS_TO_SLOW_DOWN = 2
 _REVIEWS_TO_BEGIN_IDLING = 4  # A machine is often busy for a moment.
 _GAINS_TO_SLOW_DOWN = 1.0  # Their sum is the time of one window, which waiting has then cost.
@@ -104,17 +113,6 @@ class Hysteresis:
     reviews_to_speed_up: int = 3
     interval: int = 0  # that the last of the reviews has favoured
     gains: float = 0  # the sum of the relative gains in speed-up that the reviews have expected
-
-    @classmethod
-    def from_dict(cls, fields: dict[str, Any]) -> "Hysteresis":
-        return cls(
-            int(fields["reviews"]),
-            bool(fields["slows_down"]),
-            bool(fields["has_sped_up"]),
-            int(fields["reviews_to_speed_up"]),
-            int(fields["interval"]),
-            float(fields["gains"]),
-        )
 
     @property
     def has_backed_off(self) -> bool:
@@ -267,23 +265,10 @@ class AutoSchedule:
             measures_from = fields["measures_from"]
             return cls(
                 choices,
-                [int(member) for member in fields["members"]],
-                int(fields["learners"]),
-                None if measures_from is None else int(measures_from),
-                int(fields["measured_interval"]),
-                int(fields["measured_delay"]),
-                float(fields["message_steps"]),
-                int(fields["interval_begin"]),
-                float(fields["latency_ms"]),
-                float(fields["first_transfer_ms"]),
-                float(fields["transfer_ms"]),
-                Hysteresis.from_dict(fields["hysteresis"]),
-                int(fields["catch_up_steps"]),
-                int(fields["catch_up_end"]),
-                bool(fields["has_evaluated"]),
-                float(fields["single_turn_ms"]),
-                float(fields["turn_ms"]),
-                float(fields["jitter_ms"]),
+                members=[int(member) for member in fields["members"]],
+                measures_from=None if measures_from is None else int(measures_from),
+                hysteresis=Hysteresis(**_numbers_of(Hysteresis, fields["hysteresis"])),
+                **_numbers_of(cls, fields),
             )
         except (KeyError, TypeError, ValueError, OverflowError) as error:
             raise ConfigError(f'the state of method="auto" is damaged: {error}') from error

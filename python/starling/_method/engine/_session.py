@@ -4,7 +4,7 @@ import contextlib
 import functools
 import os
 import weakref
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 import torch
@@ -304,6 +304,13 @@ class Session:
         if isinstance(self.engine, LaneEngine):
             return self.engine.reports()
         return self.stream_controls()[0].reports()
+
+    def gather(self, numbers: Sequence[float]) -> dict[int, list[float]]:
+        """Returns the numbers of each member that has not been lost. All members call it."""
+        table = torch.zeros(self.facts.workers, 1 + len(numbers), dtype=torch.float64, device="cpu")
+        table[self.plan.worker] = table.new_tensor([1, *numbers])
+        self.comm.sum(table.view(-1))
+        return {worker: row[1:] for worker, row in enumerate(table.tolist()) if row[0]}
 
     def sum_in_worker(self, value: float) -> float:
         """Adds up a number over this worker's processes, for a method that takes tokens."""

@@ -73,9 +73,9 @@ class OuterState:
     def begin_update(self, name: str, host_group: IntraWorkerGroup) -> torch.Tensor:
         """Returns the memory for a vector's new values. The first update must write all of them."""
         vector = self._vectors[name]
-        memory = self._memory
         if name not in self._files:
-            file = memory.open(name, len(vector) * vector.element_size()) if memory else None
+            size = len(vector) * vector.element_size()
+            file = self._memory.open(name, size) if self._memory else None
             self._files[name] = file
             if file is not None:
                 self._shared[name] = file.shared(vector.dtype)
