@@ -15,7 +15,7 @@ from typing import Any
 
 import torch
 import torch.distributed as dist
-from starling._loop import _training
+from starling._loop import _trainings
 from torch import nn
 
 _SECONDS = 240
@@ -55,7 +55,7 @@ def _work(rank: int, count: int, folder: str, function: Callable[[], None], back
             torch.cuda.set_device(rank)
         dist.init_process_group(backend, f"file://{folder}/store", limit, count, rank)
         function()
-        _training.close_all()  # A forked process runs no atexit functions.
+        _trainings.close_all()  # A forked process runs no atexit functions.
     except BaseException:
         with open(f"{rank}.error", "w") as file:
             traceback.print_exc(file=file)

@@ -12,7 +12,7 @@ import starling
 import torch
 import torch.distributed as dist
 from apis import APIS, EVERY, METHODS, Sharing, adamw, started, told, wrap
-from starling._loop import _training
+from starling._loop import _trainings
 from torch import nn
 from workers import assert_same, flat, loss, mean, net, on, train
 
@@ -50,13 +50,13 @@ class EqualWorkersTest(unittest.TestCase):
         train(*loop[:2], range(2))
         loop.optimizer.state_dict()  # Only rank 0 may write it.
         with told(NEVER_AVERAGED):
-            _training.close_all()
+            _trainings.close_all()
         loop = started("DataParallel", "diloco")
         train(*loop[:2], range(2))
         self.assertTrue(loop.api.should_stop(requested=True))
         loop.optimizer.state_dict()
         with told(None):
-            _training.close_all()
+            _trainings.close_all()
 
     @on(2)
     def test_a_run_that_has_a_result_or_a_whole_checkpoint_is_not(self):

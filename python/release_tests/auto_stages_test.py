@@ -12,7 +12,7 @@ import torch
 import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
 from apis import APIS, told
-from fake_times import pretend, pretend_waits
+from fake_times import pretend, pretend_probes, pretend_waits
 from staged_jobs import (
     CHANGE,
     INTERVAL,
@@ -28,7 +28,8 @@ from staged_jobs import (
     started,
     wide_net,
 )
-from starling._auto import _probe, _stages
+from starling._auto._choice import TimeShares
+from starling._loop import _stages
 from torch.distributed.algorithms.ddp_comm_hooks.default_hooks import bf16_compress_hook
 from torch.distributed.checkpoint.state_dict import (
     StateDictOptions,
@@ -126,7 +127,7 @@ class ChoiceTest(unittest.TestCase):
     @two_nodes
     def test_it_stays_if_all_reduce_inside_a_node_is_as_slow(self):
         pretend_waits(10)
-        _probe.time_shares = lambda *_: _probe.TimeShares(bfloat16=1, in_node=0.95)
+        pretend_probes(TimeShares(bfloat16=1, in_node=0.95))
         loop = started("DataParallel")
         train(*loop[:2], range(STEPS))
         self.assertEqual(recipes_of(loop), [ALL_REDUCE])

@@ -80,7 +80,7 @@ class ModuleTest(unittest.TestCase):
         harmless = {"static_graph": True, "gradient_as_bucket_view": True, "bucket_cap_mb": 1e-4}
         loop = started("DataParallel", "allreduce", process_group=dist.group.WORLD, **harmless)
         assert_same(train(*loop[:2]), wanted)
-        self.assertGreater(len(loop.api._trainings.base.session.facts.bucket_ends), 1)
+        self.assertGreater(len(loop.api._trainings.base.facts.bucket_ends), 1)
         own = starling.DataParallel(net(dist.get_rank()), init_sync=False, **METHODS["gossip"])
         assert_same(own, net(dist.get_rank()), 0)
         for options, words in [

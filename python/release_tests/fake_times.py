@@ -1,10 +1,14 @@
 """Replaces the measurements of method="auto" in this process, so that its choice is known."""
 
-from starling._auto import _probe, _window
+import math
+
+from starling._auto import _window
 from starling._auto._choice import TimeShares
+from starling._auto._probe import Probe
 from starling._auto._timing import StepTimer
 from starling._auto._worker_times import WorkerTimes
-from starling._ddp._wait_meter import StepTimes, WaitMeter
+from starling._base._step_times import StepTimes
+from starling._ddp._wait_meter import WaitMeter
 
 STEP_MS = 100.0
 _measure = StepTimer._of_process
@@ -37,7 +41,12 @@ def pretend_waits(waiting_steps: float, bfloat16_share: float = 0.5) -> None:
         return _take_oldest(meter)._replace(**made_up, work_ms=0, overhead_ms=0)
 
     WaitMeter.take_oldest = times  # type: ignore[method-assign, assignment]
-    _probe.time_shares = lambda *_: TimeShares(bfloat16_share, in_node=0)
+    pretend_probes(TimeShares(bfloat16_share, in_node=0))
+
+
+def pretend_probes(shares: TimeShares, link_ms: float = math.inf) -> None:
+    Probe.time_shares = lambda *_: shares  # type: ignore[method-assign]
+    Probe.link_ms = lambda *_: link_ms  # type: ignore[method-assign]
 
 
 def shorten_windows() -> None:

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import torch
-from starling._loop import _training
+from starling._loop import _trainings
 
 _SECONDS = 600
 
@@ -47,7 +47,7 @@ def run(processes: int, script: str | Path, *flags: str, folder: str = ".") -> s
         os.environ["OMP_NUM_THREADS"] = "1"
         torch.set_num_threads(1)
         Path(f"{rank}.out").write_text(as_main([str(script), *flags]))
-        _training.close_all()  # A forked process runs no atexit functions.
+        _trainings.close_all()  # A forked process runs no atexit functions.
         all_done.wait()  # Peers may still be receiving.
 
     ranks = [fork.Process(target=work, args=(str(rank),)) for rank in range(processes)]

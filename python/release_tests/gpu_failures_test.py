@@ -166,7 +166,7 @@ class FailureTest(unittest.TestCase):
             train(model, optimizer, range(4 - dist.get_rank()))
             time.sleep(pause)
             train(model, optimizer, range(4 - dist.get_rank(), 7))
-            group = optimizer._trainings.base.session.comm._main._get_backend(torch.device("cuda"))
+            group = optimizer._trainings.base.comm._main._get_backend(torch.device("cuda"))
             self.assertGreater(group.options._timeout.days, 20)
             optimizer.close()
             return model

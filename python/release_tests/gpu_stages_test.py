@@ -24,7 +24,7 @@ from staged_jobs import (
     started,
     wide_net,
 )
-from starling._auto import _stages
+from starling._loop import _stages
 from workers import assert_same, loss, on, train
 
 STEPS = 10

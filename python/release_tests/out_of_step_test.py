@@ -66,7 +66,7 @@ class OutOfStepTest(unittest.TestCase):
         pair = dist.new_group([1, 2])
         loop = started("DataParallel", "allreduce")
         train(*loop[:2], range(2))
-        store = loop.api._trainings.base.session.comm.progress.store
+        store = loop.api._trainings.base.comm.progress.store
         while dist.get_rank() == 2 and store.count("waits/0/writes") < 8:
             pass  # until the watchdog of worker 0 has looked often enough to make a diagnosis
         if dist.get_rank() > 0:
@@ -79,7 +79,7 @@ class OutOfStepTest(unittest.TestCase):
     def test_two_that_wait_in_one_step_for_a_third_are_not_out_of_step(self):
         loop = started("DataParallel", "allreduce")
         train(*loop[:2], range(2))
-        store = loop.api._trainings.base.session.comm.progress.store
+        store = loop.api._trainings.base.comm.progress.store
         while dist.get_rank() == 2 and store.get(_watchdog._DIAGNOSIS_KEY) is None:
             if min(store.count(f"waits/{k}/writes") for k in (0, 1)) > 8:
                 break

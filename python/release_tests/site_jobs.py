@@ -20,7 +20,7 @@ import apis  # noqa: F401 (It finds `workers`.)
 import torch
 import torch.distributed as dist
 import workers
-from starling._loop import _training
+from starling._loop import _trainings
 
 _SECONDS = 240
 _PORTS_OF_SITE = 8
@@ -63,7 +63,7 @@ def _work(name: str, rank: int, count: int, function: Callable[[], Any]) -> None
         limit = datetime.timedelta(seconds=_SECONDS)
         dist.init_process_group(backend, f"file://{os.getcwd()}/{name}.store", limit, count, rank)
         result = function()
-        _training.close_all()
+        _trainings.close_all()
         torch.save(result, f"{name}.{rank}.new")
         os.rename(f"{name}.{rank}.new", f"{name}.{rank}.result")
     except BaseException:

@@ -3,11 +3,12 @@ from starling import fabric as fabric
 from starling import hf as hf
 from starling import lightning as lightning
 from starling import methods as methods
-from starling._comm._node_group import node_group as node_group
 from starling._base._errors import ConfigError as ConfigError
 from starling._base._errors import Error as Error
 from starling._base._errors import RunError as RunError
+from starling._comm._node_group import node_group as node_group
 from starling._experiments._check import check as check
+from starling._frameworks.sites._sampler import Sampler as Sampler
 from starling._loop._data_parallel import DataParallel as DataParallel
 from starling._loop._optimizer import Optimizer as Optimizer
 from starling._plugins._parts import Algorithm as Algorithm
@@ -19,7 +20,6 @@ from starling._plugins._worker import Generators as Generators
 from starling._plugins._worker import Messages as Messages
 from starling._plugins._worker import Mixer as Mixer
 from starling._plugins._worker import Worker as Worker
-from starling._frameworks.sites._sampler import Sampler as Sampler
 from starling.results import Arms as Arms
 from starling.results import Figure as Figure
 from starling.results import Run as Run

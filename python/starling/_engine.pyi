@@ -3,7 +3,12 @@
 from collections.abc import Callable, Sequence
 from typing import Any, TypedDict, Unpack
 
-from starling._base._engine_callbacks import ReplicaGroup, TransferCallbacks, Transport, WaitCallbacks
+from starling._base._engine_callbacks import (
+    ReplicaGroup,
+    TransferCallbacks,
+    Transport,
+    WaitCallbacks,
+)
 
 _Buffer = tuple[int, int, str]  # address, number of elements, and type
 

@@ -207,8 +207,8 @@ class Trainer(transformers.Trainer):
             differ from the others' or from those of its checkpoint. With False it only warns.
 
     Attributes:
-        starling: The `starling.Optimizer`, or with `site` or `group` the `starling.DataParallel`,
-            once training has begun.
+        starling: The `starling.Optimizer`, or with `site`, `group` or `method="auto"` the
+            `starling.DataParallel`, once training has begun.
     """
 
     model: torch.nn.Module
@@ -277,7 +277,9 @@ class Trainer(transformers.Trainer):
                 model = self.accelerator.unwrap_model(self.model, keep_torch_compile=False)
                 site.set_unsaved_weights(_unsaved_weights(model))
         self._refuse_unsupported()
-        self._wraps_model = site is not None
+        # method="auto" begins as DDP, unless the script names its workers.
+        begins_as_ddp = method == "auto" and not (options.get("group") or self.is_fsdp_enabled)
+        self._wraps_model = site is not None or (begins_as_ddp and self.args.world_size > 1)
         if options.get("group") == "node" and not site:
             self._group_by_node()
         self.callback_handler.callbacks.insert(0, _StarlingCallback(self))
@@ -392,11 +394,7 @@ class Trainer(transformers.Trainer):
             return optimizer
         if optimizer is not None:
             optimizer.close()
-        options = dict(self._options)
-        if self._method == "auto":  # It decides DDP's buckets, and so the order of the sums.
-            finds_unused = getattr(self.accelerator.ddp_handler, "find_unused_parameters", False)
-            options.setdefault("find_unused_parameters", finds_unused)
-        optimizer = Optimizer(self.model, self._method, inner, **options)
+        optimizer = Optimizer(self.model, self._method, inner, **self._options)
         self._start(optimizer)
         if self.optimizer is inner:
             self.optimizer = optimizer

@@ -12,7 +12,7 @@ from torch.distributed.device_mesh import init_device_mesh
 from starling._base import _config, _torch_internals
 from starling._base._errors import ConfigError
 from starling._frameworks import _worker_files
-from starling._frameworks._lightning_package import pl
+from starling._frameworks._lightning_package import pl, prepare_for_backward
 from starling._frameworks._lightning_strategy import MethodStrategy
 from starling._frameworks._shard_files import ShardFiles, plain_optimizers
 from starling._frameworks.sites._sampler import check_count
@@ -103,7 +103,10 @@ class Strategy(MethodStrategy, pl.strategies.DDPStrategy):
         return DataParallel(model, device_ids=self.determine_ddp_device_ids(), **self._ddp_kwargs)
 
     def pre_backward(self, closure_loss: torch.Tensor) -> None:
-        pass  # DDPStrategy would prepare DDP's reducer here.
+        # Manual optimization makes its backward passes inside the wrapper's forward pass.
+        ddp = self.starling and TrainingHandle(self.starling).ddp
+        if ddp is not None and not self._connected_module.automatic_optimization:
+            prepare_for_backward(ddp, closure_loss)
 
     def _load_weights(self, path: str, weights_only: bool | None) -> None:
         checkpoint = self.checkpoint_io.load_checkpoint(path, weights_only=weights_only)

@@ -98,7 +98,7 @@ def describe(
                 f"Site {member} is slower, so under auto it trains in {count} of every "
                 f"{_engine.IDLE_PERIOD} steps."
             )
-    has_left_all_reduce = session.options.is_node_stage
+    has_left_all_reduce = session.options.takes_over
     sentences += describe_speedup(job, not has_left_all_reduce, choice)
     sentences += _describe_gain_of_idling(job, members, session)
     if has_left_all_reduce:

@@ -22,6 +22,7 @@ class StageReport:
         self._to_fix_recipe = f'To fix the choice, pass method="{recipe}", group="node"'
         self._prints = prints
         self._goodput = PrintedGoodput()
+        self._obstacle = ""
 
     def _tell(self, sentences: list[str]) -> None:
         if self._prints:
@@ -48,18 +49,25 @@ class StageReport:
             self._tell_choice(running, [f"All-reduce {_describe_wait(waits)}."])
 
     def tell_stay(
-        self, exact: _engine.MethodPrediction, gain: float, waits: Waits, is_on_one_machine: bool
+        self, running: _engine.MethodPrediction, gain: float, waits: Waits, is_on_one_machine: bool
     ) -> None:
         sentences = [f"Exact all-reduce {_describe_wait(waits)}."]
-        if is_on_one_machine:
+        if running.method != _engine.EXACT_METHOD:
+            sentences = [f"All-reduce in bfloat16 {_describe_wait(waits)}, and auto keeps it."]
+        elif is_on_one_machine:
             sentences.append("On one machine auto stays exact.")
             if waits.share >= _LONG_WAIT:
                 sentences.append('With group="process" it makes local steps, which wait less.')
         elif gain > 1:
-            sentences.append("That is too little to give up DDP's result, so auto stays exact.")
+            sentences.append("Too little of that is due to the link, so auto stays exact.")
         else:
             sentences.append("No other method should reach a loss 10% sooner, so auto stays exact.")
-        self._tell_choice(exact, sentences)
+        self._tell_choice(running, sentences)
+
+    def tell_obstacle(self, obstacle: str) -> None:
+        if obstacle != self._obstacle:
+            self._obstacle = obstacle
+            self._tell([f"auto will make no local steps, which this script rules out: {obstacle}."])
 
     def tell_change(
         self, chosen: _engine.MethodPrediction, gain: float, waits: Waits, step: int

@@ -7,7 +7,7 @@ import enum
 import statistics
 from typing import NamedTuple
 
-from starling._ddp._wait_meter import StepTimes
+from starling._base._step_times import StepTimes
 
 _SHORTEST_STEP_MS = 1e-3  # The chooser divides by it.
 _FEWEST_FIRST_STEPS = 2
@@ -71,6 +71,11 @@ class WaitReview:
         self._window: list[StepTimes] = []
         self._window_ms = 0.0
         self._alone_ms: list[list[float]] = [[] for _ in range(self._processes)]
+
+    @property
+    def is_first(self) -> bool:
+        """Whether the first steps are still being measured."""
+        return self._is_first
 
     def forget_slow_windows(self) -> None:
         self._slow_windows = 0

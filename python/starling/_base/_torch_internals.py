@@ -31,6 +31,7 @@ from torch.utils.hooks import RemovableHandle
 from starling._base._errors import ConfigError
 
 if TYPE_CHECKING:
+    from torch.distributed.algorithms.join import Join, JoinHook
     from torch.distributed.checkpoint import DefaultLoadPlanner, DefaultSavePlanner, SavePlan
 
 CallArguments = tuple[tuple[Any, ...], dict[str, Any]]  # positional and keyword
@@ -60,7 +61,6 @@ _NEEDS = [
     ("torch:Tensor", "_post_accumulate_grad_hooks", _FAILS),
     ("torch:_C", "_current_autograd_node", "reentrant checkpointing reduces gradients too early"),
     ("torch:", "_foreach_add_ _foreach_div_ _foreach_mul_ _foreach_sub_ _foreach_zero_", _FAILS),
-    ("torch:_C", "_will_engine_execute_node", "an unused parameter delays the all-reduce"),
     ("torch:_C", "_storage_Use_Count", "the weights may be held twice"),
     ("torch._dynamo:OptimizedModule.__init__", "_orig_mod", "compiled models cannot resume"),
     ("torch.amp:GradScaler.step", "_step_supports_amp_scaling", "an overflow stops the training"),
@@ -91,12 +91,18 @@ _NEEDS = [
     (f"{_CHECKPOINT}.state_dict_saver:", _COLLECT_STATES, "a checkpoint by name is far larger"),
     (f"{_CHECKPOINT}.state_dict:", "_init_optim_state _load_optim_state_dict", _MISPLACES),
     (f"{_CHECKPOINT}.state_dict:_get_optim_state_dict", "info", _MISPLACES),
-    ("torch.nn:Module", "_buffers _non_persistent_buffers_set _forward_pre_hooks", _FAILS),
+    (
+        "torch.nn:Module",
+        "_buffers _non_persistent_buffers_set _forward_pre_hooks _forward_hooks",
+        _FAILS,
+    ),
     ("torch.nn:Module", "_state_dict_pre_hooks _load_state_dict_pre_hooks", _FAILS),
     ("torch.nn:Module", "_register_load_state_dict_pre_hook", _FAILS),
     ("torch.nn:Module", "_state_dict_hooks _register_state_dict_hook", _FAILS),
     (_DDP, "_active_ddp_module", "DDP around starling.Optimizer's model is not refused"),
-    (_DDP, "_inside_ddp_forward", _FAILS),
+    (_DDP, "_inside_ddp_forward _pre_forward _post_forward _check_reducer_finalized", _FAILS),
+    (f"{_DDP}._pre_forward", "_join_config", "join() will fail"),
+    ("torch.distributed.algorithms.join:Join.__init__", "_join_hooks", "join() will fail"),
     (f"{_DDP}.__init__", "bucket_bytes_cap", "a compiled model may fail"),
     (f"{_DDP}.__init__", IGNORED_BY_DDP, "tensors that DDP ignores may be synchronized"),
     ("torch.optim:Optimizer.register_step_pre_hook", "_optimizer_step_pre_hooks", "hooks repeat"),
@@ -224,6 +230,10 @@ def before_forward(module: torch.nn.Module, hook: Callable[..., None]) -> Remova
     return _hide_from_copies(hooks, handle)
 
 
+def after_forward(module: torch.nn.Module, hook: Callable[..., object]) -> RemovableHandle:
+    return _hide_from_copies(module._forward_hooks, module.register_forward_hook(hook))
+
+
 def before_save(module: torch.nn.Module, hook: Callable[..., None]) -> RemovableHandle:
     return _hide_from_copies(
         module._state_dict_pre_hooks, module.register_state_dict_pre_hook(hook)
@@ -297,11 +307,6 @@ def running_node() -> "torch.autograd.graph.Node | None":
     return getattr(torch._C, "_current_autograd_node", lambda: None)()
 
 
-def will_run(node: "torch.autograd.graph.Node") -> bool:
-    """Returns whether the backward pass that this thread is in reaches `node`."""
-    return bool(getattr(torch._C, "_will_engine_execute_node", lambda _: True)(node))
-
-
 # Optimizers.
 
 # GradScaler then calls step() after an overflow too, and leaves unscaling to it.
@@ -322,13 +327,17 @@ def has_step_hooks(optimizer: torch.optim.Optimizer) -> bool:
     return any(getattr(optimizer, f"_optimizer_step_{when}_hooks", ()) for when in ("pre", "post"))
 
 
+def takes_hooks(optimizer: torch.optim.Optimizer) -> bool:
+    """Is False for a wrapper of other optimizers that has not initialized its base class."""
+    return "_optimizer_step_post_hooks" in vars(optimizer)
+
+
 def may_have_loaded(optimizer: torch.optim.Optimizer) -> bool:
     """Is True after load_state_dict(), and always for a class that sets this default itself."""
     return _SET_BY_LOAD in optimizer.defaults
 
 
-def is_placeholder(optimizer: torch.optim.Optimizer) -> bool:
-    return "starling_placeholder" in vars(optimizer)
+PLACEHOLDER = "starling_placeholder"  # the attribute that marks the result of `end_of_step`
 
 
 class _Probe(torch.optim.Optimizer):
@@ -363,19 +372,75 @@ def end_of_step(optimizer: torch.optim.Optimizer, loss: object) -> CallArguments
 # DistributedDataParallel and process groups.
 
 
-class ReducerlessDDP(DistributedDataParallel):
-    """A DDP subclass without a reducer, for isinstance() checks and frameworks' private calls."""
+class StandInDDP(DistributedDataParallel):
+    """A DDP subclass that holds the real one, if any, and answers libraries' private calls."""
+
+    def _inner_ddp(self) -> DistributedDataParallel | None:
+        raise NotImplementedError
+
+    def _use_static_graph(self) -> None:
+        raise NotImplementedError
+
+    def __getattr__(self, name: str) -> Any:
+        try:
+            return super().__getattr__(name)
+        except AttributeError:
+            ddp = self._inner_ddp()
+            if ddp is None or name not in vars(ddp):
+                raise
+            return vars(ddp)[name]
 
     def _set_static_graph(self) -> None:
-        pass
+        self._use_static_graph()
 
     def _get_ddp_logging_data(self) -> dict[str, Any]:
-        return {}
+        ddp = self._inner_ddp()
+        return {} if ddp is None else ddp._get_ddp_logging_data()
+
+    @property
+    def _join_config(self) -> Any:
+        return cast(DistributedDataParallel, self._inner_ddp())._join_config
+
+    @_join_config.setter
+    def _join_config(self, config: Any) -> None:
+        cast(DistributedDataParallel, self._inner_ddp())._join_config = config
 
     def compiled_by_bucket(self) -> contextlib.AbstractContextManager[None]:
         """Inside, torch.compile cuts its graphs after each `bucket_bytes_cap` of parameters."""
         inside: contextlib.AbstractContextManager[None] = self._inside_ddp_forward()
         return inside
+
+
+def before_ddp_forward(ddp: DistributedDataParallel) -> None:
+    """With `after_ddp_forward`, does what a call of `ddp` does around that of its module."""
+    ddp._pre_forward()
+
+
+def after_ddp_forward(ddp: DistributedDataParallel, output: object) -> object:
+    return ddp._post_forward(output)
+
+
+def compiles_reducer(ddp: DistributedDataParallel) -> bool:
+    """Whether torch.compile is set to trace the all-reduces, which then pass through no bucket."""
+    return bool(getattr(ddp, "_use_python_reducer", False))
+
+
+def check_reduction_has_ended(ddp: DistributedDataParallel) -> None:
+    """Raises DDP's own error if a backward pass has left out parameters that it waits for."""
+    ddp._check_reducer_finalized()
+
+
+def is_in_join(ddp: DistributedDataParallel) -> bool:
+    return bool(ddp._join_config.enable)
+
+
+def replace_join_hook(join: "Join", hook: "JoinHook") -> None:
+    join._join_hooks = [hook]
+
+
+def leave_join(ddp: DistributedDataParallel) -> None:
+    """After torch's Join, each forward pass would stay a collective call."""
+    ddp._join_config.enable = False
 
 
 def running_ddp() -> DistributedDataParallel | None:
@@ -696,10 +761,6 @@ def norms(tensors: list[torch.Tensor], dtype: torch.dtype) -> list[torch.Tensor]
     if torch.__version__ < "2.4" or not tensors[0].is_cuda:
         return [torch.linalg.vector_norm(tensor, dtype=dtype) for tensor in tensors]
     return list(torch._foreach_norm(tensors, 2, dtype=dtype))
-
-
-def multiply_all(tensors: list[torch.Tensor], factor: torch.Tensor) -> None:
-    torch._foreach_mul_(tensors, factor)
 
 
 def around_gpu_synchronizations(

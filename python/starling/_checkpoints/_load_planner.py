@@ -32,7 +32,7 @@ LANES = "lanes"  # the number of lanes
 PROPERTIES = "properties"  # what a site must still have when it resumes
 EDITS = "edits"  # whether the script was seen to change the weights between steps
 STAMP = "stamp"  # what tells the record's age (_record_age.py)
-STAGES = "stages"  # the SavedStages of method="auto" in one job
+STAGES = "stages"  # the stages of method="auto" in one job
 TOKENS = "tokens"  # of one worker since its last outer step, if the script counts them
 OPTIONAL_KEYS = AUTO, EDITS, LANES, ORIGIN, PROPERTIES, STAGES, STAMP
 _Path = tuple[str | int, ...]
@@ -44,10 +44,6 @@ _filled: dict[int, dict[str, Any]] = {}
 
 def take_filled(record_id: int) -> dict[str, Any] | None:
     return _filled.pop(record_id, None)
-
-
-def peek_filled(record_id: int) -> dict[str, Any] | None:
-    return _filled.get(record_id)
 
 
 def forget_filled() -> None:
@@ -144,7 +140,7 @@ class _LoadTarget:
             if f"{_name(path)}.format" in self._stored:
                 record = self._value_at(path)
                 _filled[id(record)] = record
-                if STAGES in record:
+                if STAGES in record or _name((*path, STAGES)) in self._stored:
                     self._request_any_stage(path)
                     continue
             # A partial load keeps what the checkpoint lacks, and the script may count on that.

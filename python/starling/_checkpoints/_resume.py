@@ -79,7 +79,8 @@ def _check_model(session: Session, reconciler: StateReconciler, record: Record) 
     # The run may have unfrozen parameters that this script will unfreeze later.
     frozen = {_torch_internals.uncompiled(name) for name, _ in session.model.named_parameters()}
     frozen -= set(parameters.names)
-    trained = frozen.intersection(line.rpartition(" [")[0] for line in record["tensors"])
+    saved_names = {unwrapped_name(line.rpartition(" [")[0]) for line in record["tensors"]}
+    trained = {name for name in frozen if unwrapped_name(name) in saved_names}
     if session.optimizer is not None:
         reconciler.grow(also=trained)
         parameters = session.parameters

@@ -13,7 +13,7 @@ share, such as DiLoCo's anchor, and each worker's own state.
 
 import enum
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
 import torch
 
@@ -41,7 +41,7 @@ STEP_SOURCE = "step_source"  # only in a record that replaces an outdated one
 Record = dict[str, Any]
 
 _FORMAT_OF_RECORD = 1
-_FORMAT_IN_GROUP = 2
+FORMAT_IN_GROUP = 2
 _RUN_KEYS = ("method", "workers")
 _SHARD_KEYS = ("tensors", "weight_decays")
 _REQUIRED_KEYS = {
@@ -87,19 +87,15 @@ def bare_record(session: Session, steps: int, cause: str) -> Record:
     return record
 
 
-def record_of_change(session: Session, steps: int, bytes_sent: int) -> Record:
-    """Returns a record with which a method takes over from all-reduce, and so loses nothing."""
-    engine = {"steps": torch.tensor([steps], device="cpu")}
-    record = bare_record(session, steps, cause="")
-    record |= {"worker": session.plan.worker, LANES: session.next_lanes}
-    return record | {"engine": engine, "bytes_sent": bytes_sent}
-
-
 def for_method_of(session: Session, record: Record) -> Record:
     """Lets any method continue from method="auto" while that was all-reduce, as it can from DDP."""
-    if not record.get(STAGES) or record.get(AUTO) or session.options.is_exact_stage:
+    if not record.get(STAGES) or record.get(AUTO):
         return record
     steps = int(record["steps"] if "steps" in record else record["engine"]["steps"])
+    if session.options.takes_over and not session.local_engine.steps():  # It then loses nothing.
+        engine = {"steps": torch.tensor([steps], device="cpu")}
+        own = {"worker": session.plan.worker, LANES: session.next_lanes, "engine": engine}
+        return bare_record(session, steps, "") | own | {"bytes_sent": record.get("bytes_sent", 0)}
     cause = "the checkpoint is of all-reduce, so the method starts from its model"
     of_model = {
         key: record[key] for key in (*_SHARD_KEYS, "parameters", "buffers") if key in record
@@ -168,8 +164,6 @@ def _is_left_out_when_flattened(session: Session) -> bool:
     """Flattening repeats the record for each parameter, so nothing may copy it."""
     if session.optimizer is None:
         raise ConfigError("flatten_optimizer_state_dict would lose Starling's state; leave it off")
-    if session.options.is_exact_stage:  # A load may need the keys of a later stage.
-        return _torch_internals.copies_state_dict()
     if session.facts.replicated:
         return True
     if _torch_internals.copies_state_dict():
@@ -197,10 +191,7 @@ def state_dict(
     prepare_distributed_saves()
     _torch_internals.before_load_plans(_load_planner.fit_to_checkpoint)
     record = _record(stepper, reconciler, backup) | further
-    is_plain = {"state", "param_groups"} <= torch_state.keys()
-    if is_plain and session.options.is_exact_stage and session.options.is_module:
-        del record["parameters"]  # They are the model's, which the script saves as under DDP.
-    if not is_plain:  # The optimizer has a form of its own.
+    if not {"state", "param_groups"} <= torch_state.keys():  # The optimizer has its own form.
         return {**torch_state, KEY: record}
     engine = record["engine"]
     replicated = session.facts.replicated
@@ -229,7 +220,7 @@ def state_dict(
         per_worker["sum_of_moments"] = sum_of_moments(torch_state["state"])
     worker = f"worker {0 if replicated or is_for_all else record['worker']}"
     in_group = {
-        "format": _FORMAT_IN_GROUP,
+        "format": FORMAT_IN_GROUP,
         "steps": steps,
         **{key: record[key] for key in _RUN_KEYS},
     }
@@ -241,6 +232,14 @@ def state_dict(
     first, *others = torch_state["param_groups"]
     state = {**torch_state, "param_groups": [{**first, KEY: in_group}, *others]}
     return {**state, KEY: record} if at_top else state
+
+
+def check_formats(state: Mapping[str, Any]) -> None:
+    """Takes a state that has a record."""
+    if KEY in state:
+        _check_format(state[KEY], _FORMAT_OF_RECORD)
+    else:
+        _check_format(in_first_group(state), FORMAT_IN_GROUP)
 
 
 def _check_format(saved: object, expected: int) -> None:
@@ -278,6 +277,10 @@ def in_first_group(state: Mapping[str, Any]) -> Any:
     return groups[0].get(KEY) if groups else None
 
 
+def has_record(state: Mapping[str, Any]) -> bool:
+    return KEY in state or in_first_group(state) is not None
+
+
 def without_record(state: Mapping[str, Any]) -> dict[str, Any]:
     plain = {key: value for key, value in state.items() if key != KEY}
     if groups := plain.get("param_groups"):
@@ -295,33 +298,6 @@ def with_record_of(
     if KEY in source and (at_top or not in_group):
         state[KEY] = source[KEY]
     return state
-
-
-class RecordSummary(NamedTuple):
-    """What tells the stage of a record, before any training has checked it."""
-
-    steps: int
-    keeps_local_steps: bool
-    stages: str | None
-
-
-def summary_of(state: Mapping[str, Any], last_record_id: int) -> RecordSummary | None:
-    """Returns None if there is no record, or if it is outdated or damaged."""
-    try:
-        in_group = in_first_group(state)
-        filled = _load_planner.peek_filled(last_record_id if in_group is None else id(in_group))
-        record = state.get(KEY) or filled or in_group
-        if record is in_group and not filled:
-            if (
-                record is None
-                or _record_age.steps_since(record, state.get("state", {})) is not None
-            ):
-                return None
-        steps = record["engine"]["steps"] if KEY in state else record["steps"]
-        keeps_local_steps = '"overlapped_diloco"' in record["method"]
-        return RecordSummary(int(steps), keeps_local_steps, record.get(STAGES))
-    except (KeyError, TypeError, AttributeError):
-        return None
 
 
 def _in_place_of_outdated(session: Session, saved_at: int, steps_since: int) -> Record:
@@ -353,7 +329,7 @@ def split_state(
         return torch_state, dict(state[KEY])
     if in_group is None:
         return torch_state, None
-    _check_format(in_group, _FORMAT_IN_GROUP)
+    _check_format(in_group, FORMAT_IN_GROUP)
     try:
         # torch.distributed.checkpoint never gives a record to an optimizer without Starling.
         age = None if filled else _record_age.steps_since(in_group, torch_state.get("state", {}))

@@ -17,6 +17,9 @@ class Call(enum.Enum):
     NEW_PARAMETERS = "its first step with more parameters"
     AVERAGED = "averaged()"
     JOIN = "join()"
+    SKIP = "skip_step(), which processes that share a gradient must all call"
+    EQUAL_WEIGHTS = "the comparison of weights after a step"
+    PROBE = "a measurement of the link"
     PROFILE = "the end of profile()"
 
 

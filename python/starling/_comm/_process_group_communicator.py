@@ -303,23 +303,26 @@ class ProcessGroupCommunicator(Communicator):
         """Starts a sum over all workers, and returns a handle for `wait`."""
         return self._collective(self._current_group().allreduce, values, self._others)
 
-    def start_gather(self, row: torch.Tensor) -> tuple[int, torch.Tensor]:
-        """Starts a small all-gather on the host, and returns a handle and the table of all rows."""
+    def start_step_sum(self, values: torch.Tensor) -> int:
+        """As `start_sum`, for a bucket of DDP's. No call between steps can be taken for it."""
+        return self._collective(self._main.allreduce, values, self._others)
+
+    def wait_for_step(self, handles: Sequence[int]) -> None:
+        """Waits for all buckets of a backward pass, which the watchdog counts as a step."""
+        self.progress.set_in_step(True)
+        with self.progress.ending_step():
+            for handle in handles:
+                if _timeline.recording is not None or self._pending[handle].staged_receives:
+                    self.wait(handle)
+                else:
+                    self._await_works(self._pending[handle])
+                    del self._pending[handle]
+
+    def gather(self, row: torch.Tensor) -> torch.Tensor:
+        """Returns the table of all workers' rows, which are small and on the host."""
         table = row.new_zeros(self._mesh.workers, len(row))
-        if not self._is_gloo:
-            table[self._mesh.worker] = row
-            return self.start_sum(table.view(-1)), table
-        copies = row.expand_as(table).contiguous()
-
-        # It takes one hop, where gloo's all-gather goes round a ring.
-        def start(_: list[torch.Tensor]) -> "dist.Work":
-            options = dist.AllToAllOptions()
-            return self._current_group().alltoall_base(table, copies, [], [], options)
-
-        return self._collective(start, copies.view(-1), self._others, "all-gather"), table
-
-    def has_ended(self, handle: int) -> bool:
-        return all(work.is_completed() for work, _ in self._pending[handle].works)
+        table[self._mesh.worker] = row
+        return self.sum(table.view(-1)).view_as(table)
 
     def wait(self, handle: int) -> None:
         exchange = self._pending[handle]

@@ -112,9 +112,10 @@ class CommProgress:
 def out_of_step_message(here: str, there: str) -> str:
     return (
         f"the workers are out of step: {here}, and {there}. All must make the same calls in the "
-        "same order. If their numbers of batches differ, train inside join(); where one worker "
-        "alone leaves out optimizer.step(), call skip_step() in its place. Their losses differ "
-        "too, so leave a decision such as early stopping to should_stop()"
+        "same order. If their numbers of batches differ, train inside join(), or accumulate inside "
+        "no_sync(); where one worker alone leaves out optimizer.step(), call skip_step() in its "
+        "place. Their losses differ too, so leave a decision such as early stopping to "
+        "should_stop()"
     )
 
 

@@ -99,8 +99,11 @@ class WorkerMesh:
         group: "dist.ProcessGroup | DeviceMesh | None",
         device: torch.device,
         among: "dist.ProcessGroup | None" = None,
+        are_replicas: bool = False,
     ) -> None:
+        """With `are_replicas` the processes belong to one worker, so messages give their ranks."""
         check_distributed()
+        self._are_replicas = are_replicas
         self.rank: int = dist.get_rank()
         self.ranks = ranks_of(among) if among else list(range(dist.get_world_size()))
         self.is_first = self.rank == self.ranks[0]
@@ -205,6 +208,8 @@ class WorkerMesh:
     def name(self, worker: int) -> str:
         """Returns how error messages refer to this process's peer in `worker`."""
         rank = self.peer_ranks[worker]
+        if self._are_replicas:
+            return f"rank {rank}"
         if rank != worker or len(self.worker_ranks) > 1:
             return f"worker {worker} (rank {rank})"
         return f"worker {worker}"

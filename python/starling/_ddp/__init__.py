@@ -1,7 +1,7 @@
-"""Exact all-reduce for method="auto": of the whole job at first, and later inside each node.
+"""torch's DistributedDataParallel inside Starling.
 
-It has DDP's bits, and also allows what DDP forbids, such as unequal numbers of backward passes. For
-that the processes tell each other where they are (_status.py). A `GradientReducer` overlaps a
-backward pass with its all-reduce if all processes make that pass. Otherwise the gradients stay
-local until step(), where `Replicas` averages them and makes sure that all apply the same update.
+`Replicas` holds the DDP over a process group, and builds it again when the group or the trained
+parameters change. Under method="auto" that DDP has one communication hook, `GradientHook`, whose
+waits a `WaitMeter` times. DDP lets some scripts part their weights in silence, which
+_equal_weights.py turns into an error.
 """

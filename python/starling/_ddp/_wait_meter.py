@@ -8,26 +8,10 @@ from typing import NamedTuple
 
 import torch
 
+from starling._base._step_times import StepTimes
 from starling._base.gpu import _instants
 from starling._base.gpu._instants import Instant, elapsed_ms
 from starling._model._script_time import ScriptTime, ScriptTimeReader, script_clock
-
-
-class StepTimes(NamedTuple):
-    """One process's times of one step."""
-
-    number: float = 0  # from 1 on, and 0 if there is no step to report
-    period_ms: float = 0  # since the step before
-    wait_ms: float = 0  # between sending the last bucket and the mean
-    overlap_ms: float = 0  # between the first bucket and the last
-    reductions: float = 0
-    # On a CPU, the script would not need these two parts of the period either.
-    work_ms: float = 0  # to fill and send the buckets
-    overhead_ms: float = 0  # the rest of Starling's code
-
-    @property
-    def alone_ms(self) -> float:
-        return self.period_ms - self.wait_ms - self.work_ms - self.overhead_ms
 
 
 class _Reduction(NamedTuple):
@@ -54,7 +38,6 @@ class WaitMeter:
 
     def __init__(self, device: torch.device) -> None:
         self._device = device
-        self.is_on = True
         self._count = 0
         self._last_end: Instant | None = None
         self._reductions: list[_Reduction] = []
@@ -63,32 +46,33 @@ class WaitMeter:
         self._script_time = ScriptTimeReader(device)
         self._sending_seconds = 0.0
 
-    def restart(self, is_on: bool) -> None:
-        self.is_on = is_on
+    def restart(self) -> None:
+        """Forgets the steps so far, and stops the script's clock until the next one ends."""
         self._last_end = None
         self._reductions = []
         self._steps.clear()
         self._script_time.stop()
 
     def now(self) -> Instant:
-        return _instants.now(self._device) if self.is_on else time.perf_counter()
+        return _instants.now(self._device)
 
     @contextlib.contextmanager
     def sending(self) -> Iterator[None]:
-        """Encloses the filling and sending of buckets."""
+        """Encloses the sending of a bucket."""
         begin = time.perf_counter()
         with script_clock.stopped():
             yield
         self._sending_seconds += time.perf_counter() - begin
 
-    def add_reduction(self, first_bucket: Instant, last_bucket: Instant) -> None:
-        """Is called when the mean has arrived."""
-        if self.is_on:
-            self._reductions.append(_Reduction(first_bucket, last_bucket, self.now()))
+    @contextlib.contextmanager
+    def waiting(self, first_bucket: Instant) -> Iterator[None]:
+        """Encloses the wait for the mean, which follows the last bucket."""
+        last_bucket = self.now()
+        with script_clock.stopped():
+            yield
+        self._reductions.append(_Reduction(first_bucket, last_bucket, self.now()))
 
     def end_step(self) -> None:
-        if not self.is_on:
-            return
         end = self.now()
         script = self._script_time.take()
         self._count += 1

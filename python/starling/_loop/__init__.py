@@ -1,10 +1,9 @@
 """Training in a script's own loop: starling.DataParallel and starling.Optimizer.
 
-Both public classes inherit their common methods from `TrainingMixin`, which delegates to the
-model's `Trainings`. Each `Training` in that set runs one method on one optimizer's parameters.
-Optimizer has exactly one, while DataParallel discovers the script's optimizers (_wrapped.py) and
-may start one for each (_per_optimizer.py). Framework adapters go through _handle.py, and
-`starling doctor` through _outer_state_handle.py and _prediction.py. A training is built from the
-subpackages, which from the bottom up are model, plan, lanes, engine, auto, checkpoints, profiling
-and stepping.
+Both inherit their common methods from `TrainingMixin`, which delegates to the model's `Trainings`.
+That finds the script's optimizers (_discovery.py), and holds what trains them now. Under
+method="auto" it is first a `SynchronousTraining` over torch's DDP, whose `Stages` choose what
+follows. Otherwise it is a `Training` for each optimizer, which runs one method on the engine.
+Framework adapters go through _handle.py, and `starling doctor` through _outer_state_handle.py and
+_prediction.py.
 """

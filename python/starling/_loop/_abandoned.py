@@ -4,14 +4,12 @@ Each process collects its garbage at another time, so such a close must need no 
 Where that is impossible, the training waits here for the next one to start, or for the exit.
 """
 
-import contextlib
 import os
 import sys
 import threading
 import traceback
 from typing import Protocol
 
-from starling._base._errors import Error
 from starling._comm._worker_mesh import WorkerMesh
 from starling._method.engine._session import Session
 from starling._stepping._replica_drift import EndReport
@@ -20,16 +18,18 @@ from starling._stepping._replica_drift import EndReport
 _NOT_REENTRANT = "starling.", "torch.distributed", "threading"
 
 
-class _Training(Protocol):
-    """The part of a Training that this module uses."""
+class _Trainings(Protocol):
+    """The part of a model's Trainings that this module uses."""
 
-    session: Session
+    base: Session
     pid: int
 
-    def close_alone(self) -> EndReport | None: ...
+    @property
+    def has_pending(self) -> bool: ...
+    def close_alone(self) -> list[EndReport]: ...
 
 
-_waiting: list[list[_Training]] = []  # by model, newest training first
+_waiting: list[_Trainings] = []
 _end_reports: list[tuple[int, EndReport]] = []  # with the process that made each
 
 
@@ -43,35 +43,28 @@ def _may_close_here() -> bool:
     )
 
 
-def _is_idle(trainings: list[_Training]) -> bool:
-    return not any(training.session.comm.has_pending for training in trainings)
-
-
-def _close(trainings: list[_Training]) -> None:
-    if trainings[0].pid != os.getpid():  # A fork lacks their threads.
+def _close(trainings: _Trainings) -> None:
+    if trainings.pid != os.getpid():  # A fork lacks their threads.
         return
     _waiting.remove(trainings)
-    for training in trainings:
-        with contextlib.suppress(Error):
-            if report := training.close_alone():
-                _end_reports.append((training.pid, report))
+    _end_reports.extend((trainings.pid, report) for report in trainings.close_alone())
 
 
-def add(trainings: list[_Training]) -> None:
-    """Takes the trainings of one model from its finalizer."""
+def add(trainings: _Trainings) -> None:
+    """Takes the trainings of one model from their finalizer."""
     _waiting.append(trainings)
-    if _may_close_here() and _is_idle(trainings):
+    if _may_close_here() and not trainings.has_pending:
         _close(trainings)
 
 
 def close_waiting(mesh: WorkerMesh) -> None:
     """Also closes those with an exchange in flight that no process needs. All of `mesh` call it."""
-    by_token = {trainings[0].session.mesh.token: trainings for trainings in list(_waiting)}
+    by_token = {trainings.base.mesh.token: trainings for trainings in list(_waiting)}
     everywhere = set.intersection(*mesh.gather(lambda: set(by_token)))
     for token, trainings in by_token.items():
         # Aborting an exchange of NCCL's would end the process groups that trainings share.
-        may_abort = mesh.is_whole_job and not trainings[0].session.comm.orders_streams
-        if _is_idle(trainings) or (may_abort and token in everywhere):
+        may_abort = mesh.is_whole_job and not trainings.base.comm.orders_streams
+        if not trainings.has_pending or (may_abort and token in everywhere):
             _close(trainings)
 
 

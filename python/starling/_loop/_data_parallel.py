@@ -3,8 +3,8 @@
 import contextlib
 import dataclasses
 import os
-from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, Literal, NoReturn, cast
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any, Literal
 
 import torch
 from torch.nn.parallel import DistributedDataParallel
@@ -13,43 +13,25 @@ from starling._base import _config, _torch_internals
 from starling._base._errors import ConfigError
 from starling._base.gpu import _device
 from starling._comm._worker_mesh import ranks_of
-from starling._loop import _ddp_arguments
-from starling._loop._per_optimizer import PerOptimizerTrainings
-from starling._loop._staged import StagedModuleTrainings
-from starling._loop._training import Training
+from starling._ddp._replicas import Replicas
+from starling._loop import _ddp_arguments, _discovery
+from starling._loop._obstacles import plannable
+from starling._loop._synchronous import SynchronousTraining
 from starling._loop._training_mixin import TrainingMixin
-from starling._loop._wrapped import AllReduceTrainings, DataParallelTrainings
+from starling._loop._trainings import Trainings
 from starling._method.engine._session import Session
+from starling._method.plan._auto_request import begins_as_ddp
 from starling._method.plan._options import Options
 from starling._method.plan._worker_group import group_of
 from starling._model._hooks import not_compiled, not_compiled_itself
-from starling._model._parameters import is_sharded
-from starling._stepping._overlap import GradientsOnlyMode
+from starling._model._parameters import Groups, is_sharded
 
 if TYPE_CHECKING:
-    from torch.distributed import ProcessGroup
+    from torch.distributed import ProcessGroup, Reducer
+    from torch.distributed.algorithms.join import JoinHook
     from torch.distributed.device_mesh import DeviceMesh
 
 _DDP_BUCKET_MB = 25
-
-
-def _wrap(
-    module: torch.nn.Module, model: torch.nn.Module, options: Options, init_sync: bool
-) -> DataParallelTrainings:
-    """Creates the model's trainings, in a collective call.
-
-    `model` is `module` itself, or the DDP that wraps it within the worker's group.
-    """
-    groups = [{"params": list(model.parameters())}]
-    base_options = dataclasses.replace(options, gradients_only=True)
-    base = Training(Session(base_options, _device.of(model), lambda: (model, None), lambda: groups))
-    if init_sync:
-        base.sync_initial_model()
-    if isinstance(base.mode, GradientsOnlyMode):
-        return AllReduceTrainings(base, module, options, init_sync)
-    if base.session.plan.begins_exact:
-        return StagedModuleTrainings(base, module, options, init_sync)
-    return PerOptimizerTrainings(base, module, options, init_sync)
 
 
 def _call(module: torch.nn.Module, inputs: tuple[Any, ...], options: dict[str, Any]) -> Any:
@@ -57,7 +39,7 @@ def _call(module: torch.nn.Module, inputs: tuple[Any, ...], options: dict[str, A
     return module(*inputs, **options)
 
 
-class DataParallel(TrainingMixin, _torch_internals.ReducerlessDDP):
+class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
     """Trains `module` with one of Starling's methods, in the line that had DistributedDataParallel.
 
         model = starling.DataParallel(model, method="methods/diloco", device_ids=[rank])
@@ -89,7 +71,7 @@ class DataParallel(TrainingMixin, _torch_internals.ReducerlessDDP):
         RunError: A peer is dead, out of step, or slower than `mixing.timeout_seconds`.
     """
 
-    _in_group: torch.nn.Module
+    _replicas: Replicas | None = None
     _overlaps = False  # whether buckets are sent during the backward pass
 
     def __init__(
@@ -127,25 +109,19 @@ class DataParallel(TrainingMixin, _torch_internals.ReducerlessDDP):
         megabytes = (set or {}).get("train.bucket_mb", _DDP_BUCKET_MB)
         self.broadcast_buffers = ddp_options.get("broadcast_buffers", True)
         self.find_unused_parameters = ddp_options.get("find_unused_parameters", False)
-        self.require_backward_grad_sync = True
-        self.require_forward_param_sync = True
-        self.static_graph = False
+        self._syncs = True
+        self.static_graph = ddp_options.get("static_graph", False)
         self.parameters_to_ignore: list[str] = []  # type: ignore[assignment]  # DDP's is a set.
         self.device = next((p.device for p in module.parameters()), torch.device("cpu"))
         self._input_device = _ddp_arguments.input_device(module, self.device_ids)
         sharded = any(map(is_sharded, module.parameters()))
-        in_group = module
         names_workers = group is not None
         has_explicit_group = names_workers and not isinstance(group, str)
         group = group_of(module, group, site)
-        if group is not None and not sharded and len(ranks_of(group)) > 1:
-            if not isinstance(module, DistributedDataParallel):
-                ddp_options["process_group"] = _ddp_arguments.process_group_of(group)
-                if has_explicit_group and ddp_options.get("init_sync", True):
-                    _ddp_arguments.check_replicas(module, ddp_options["process_group"], self.device)
-                in_group = DistributedDataParallel(module, **ddp_options)
-        # Outside _modules, so that state_dict() has each tensor once.
-        object.__setattr__(self, "_in_group", in_group)
+        has_replicas = group is not None and not sharded and len(ranks_of(group)) > 1
+        in_group = None
+        if group is not None and has_replicas and not isinstance(module, DistributedDataParallel):
+            in_group = _ddp_arguments.process_group_of(group)
         training_options = Options(
             method,
             set,
@@ -162,49 +138,106 @@ class DataParallel(TrainingMixin, _torch_internals.ReducerlessDDP):
             broadcast_buffers=ddp_options.get("forward_sync_buffers", self.broadcast_buffers),
             average_buffers=average_buffers,
             find_unused_parameters=self.find_unused_parameters,
+            replicas=in_group,
         )
-        self._wrapped: DataParallelTrainings | None = _wrap(
-            module, in_group, training_options, ddp_options.get("init_sync", True)
-        )
+        init_sync = ddp_options.get("init_sync", True)
+        is_auto_ddp = begins_as_ddp(training_options)
+        if in_group is not None or is_auto_ddp:
+            inner_options = _ddp_arguments.of_inner_ddp(ddp_options, self._input_device)
+            self._replicas = Replicas(module, inner_options, lambda: [*module.parameters()])
+        if in_group is not None and self._replicas is not None:
+            if has_explicit_group and init_sync:
+                _ddp_arguments.check_replicas(module, in_group, self.device)
+            self._replicas.connect(in_group, init_sync=init_sync)
+
+        def groups() -> Groups:
+            whole = [{"params": [*module.parameters()]}]
+            return plannable(module, whole) if is_auto_ddp else whole
+
+        base_options = dataclasses.replace(training_options, gradients_only=True)
+        base = Session(base_options, _device.of(module), lambda: (module, None), groups)
+        self._wrapped: Trainings | None = Trainings(base, training_options, self._replicas)
+        # As in DDP, only the older of its two arguments leaves the buffers alone at the start.
+        syncs_buffers = self.broadcast_buffers or "forward_sync_buffers" in ddp_options
+        self._wrapped.start(init_sync, syncs_buffers)
         self._is_hooked = sharded
         self.bucket_bytes_cap = int(max(float(megabytes), 1) * 2**20)  # torch.compile's minimum
-        plan = self._wrapped.base.session.plan
-        is_all_reduce = plan.facts.defers_update or plan.begins_exact
-        self._overlaps = group is None and (is_all_reduce or in_backward)
+        self._overlaps = group is None and (base.facts.defers_update or in_backward)
         if sharded:  # Scripts for FSDP2 keep calling the module itself.
             hook = _torch_internals.before_forward(module, lambda *_: self._before_forward())
-            self._wrapped.base.on_close(hook.remove)
+            self._wrapped.remove_at_close(hook)
 
     @not_compiled
     def _before_forward(self) -> None:
-        if self._wrapped is not None and torch.is_grad_enabled():
-            self._wrapped.before_forward(self.require_backward_grad_sync)
+        if not torch.is_grad_enabled():
+            return
+        if self._wrapped is not None:
+            self._wrapped.before_forward(self._syncs)
+        elif self.training:
+            _discovery.note_copy(self.module)
 
     @not_compiled_itself
     def forward(self, *inputs: Any, **options: Any) -> Any:
         if not self._is_hooked:
             self._before_forward()
-        if self._in_group is not self.module:
-            ddp = cast(DistributedDataParallel, self._in_group)
-            ddp.require_backward_grad_sync = self.require_backward_grad_sync
-        elif self._input_device is not None and (inputs or options):
+        if self._replicas is not None and self._replicas.ddp is not None:
+            return _call(self._replicas.ddp, inputs, options)
+        if self._input_device is not None and (inputs or options):
             inputs, options = _torch_internals.moved_as_by_ddp(inputs, options, self._input_device)
         with self.compiled_by_bucket() if self._overlaps else contextlib.nullcontext():
-            return _call(self._in_group, inputs, options)
+            return _call(self.module, inputs, options)
+
+    @property
+    def require_backward_grad_sync(self) -> bool:
+        """Is False in `no_sync`, as with DDP."""
+        return self._syncs
+
+    @require_backward_grad_sync.setter
+    def require_backward_grad_sync(self, syncs: bool) -> None:
+        self._syncs = syncs
+        if self._replicas is not None:
+            self._replicas.set_syncs(syncs)
+
+    def _inner_ddp(self) -> DistributedDataParallel | None:
+        return None if self._replicas is None else self._replicas.ddp
+
+    def _use_static_graph(self) -> None:
+        self.static_graph = True
+        if self._replicas is not None:
+            self._replicas.use_static_graph()
+
+    def _stay_synchronous(self, obstacle: str) -> tuple[SynchronousTraining, Replicas] | None:
+        """Returns what runs, if that is DDP over all processes, which it then remains."""
+        synchronous = None if self._wrapped is None else self._wrapped.synchronous
+        if synchronous is None or self._replicas is None:
+            return None
+        synchronous.rule_out_local_steps(obstacle)
+        return synchronous, self._replicas
+
+    @property
+    def reducer(self) -> "Reducer":
+        """DDP's own, for libraries that drive it. `method="auto"` then stays with all-reduce."""
+        self._stay_synchronous("it drives DDP's reducer")
+        if (ddp := self._inner_ddp()) is None:
+            raise ConfigError(
+                'only method="auto" and a worker of several processes have DDP\'s reducer, which '
+                "libraries such as torch.distributed.pipelining need"
+            )
+        return ddp.reducer
 
     def train(self, mode: bool = True) -> "DataParallel":
         return torch.nn.Module.train(self, mode)
 
     def __getstate__(self) -> dict[str, Any]:
         # A copy, such as a moving average, runs forward passes but does not communicate.
-        without_training = {"_wrapped": None, "_overlaps": False, "process_group": None}
-        return {**vars(self), **without_training, "_in_group": self.module}
+        without_training = {"_wrapped": None, "_replicas": None, "process_group": None}
+        return {**vars(self), **without_training, "_overlaps": False}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
-        torch.nn.Module.__setstate__(self, state)
+        torch.nn.Module.__setstate__(self, {"_syncs": True, **state})
 
     @property
-    def _trainings(self) -> DataParallelTrainings:
+    def _trainings(self) -> Trainings:
         if self._wrapped is None:
             raise ConfigError("this is a copy of a starling.DataParallel, which has no workers")
         return self._wrapped
@@ -233,13 +266,25 @@ class DataParallel(TrainingMixin, _torch_internals.ReducerlessDDP):
             return contextlib.nullcontext()
         return self._trainings.join(throw_on_early_termination, not divide_by_initial_world_size)
 
-    def register_comm_hook(self, state: object, hook: object) -> NoReturn:
-        """Is refused, because the method decides what is sent."""
-        raise ConfigError(
-            "communication hooks are not supported; choose a method with a compressor, such as "
-            'methods/powersgd, or set={"mixing.precision": "BF16"}'
-        )
+    def register_comm_hook(self, state: object, hook: Callable[..., Any]) -> None:
+        """Under `method="auto"` it takes the place of Starling's hook, and of its choices.
 
-    def join_hook(self, **_: object) -> NoReturn:
-        """Is refused: use `join`."""
-        raise ConfigError("torch's Join is not supported; train inside `with model.join():`")
+        The other methods refuse it, because they decide what is sent.
+        """
+        running = self._stay_synchronous("it has a communication hook of its own")
+        if running is None:
+            raise ConfigError(
+                "this method takes no communication hook; choose one with a compressor, such as "
+                'methods/powersgd, or set={"mixing.precision": "BF16"}'
+            )
+        running[1].use_script_hook(state, hook)
+
+    def join_hook(self, **options: Any) -> "JoinHook":
+        """Lets torch's Join take this wrapper under `method="auto"`. Other methods have `join`."""
+        running = self._stay_synchronous("it uses torch's Join")
+        if running is None:
+            raise ConfigError("this method does not take torch's Join; use `with model.join():`")
+        synchronous, replicas = running
+        self._trainings.start_for_steps()
+        of_active = not options.get("divide_by_initial_world_size", True)
+        return replicas.join_hook(of_active, synchronous.after_join)

@@ -83,6 +83,14 @@ def input_device(
     return device
 
 
+def of_inner_ddp(ddp_options: dict[str, Any], input_device: torch.device | None) -> dict[str, Any]:
+    """Returns the script's arguments for a DDP inside the wrapper."""
+    left_out = {"init_sync", "skip_all_reduce_unused_params"}  # The hook must see the last bucket.
+    if input_device is None:  # DDP would refuse them on a CPU.
+        left_out |= {"device_ids", "output_device"}
+    return {name: value for name, value in ddp_options.items() if name not in left_out}
+
+
 def process_group_of(group: "ProcessGroup | DeviceMesh") -> "ProcessGroup":
     return group if isinstance(group, dist.ProcessGroup) else group.get_group()
 

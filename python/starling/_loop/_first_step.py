@@ -2,6 +2,7 @@
 
 import numbers
 from collections.abc import Sequence
+from typing import Protocol
 
 import torch
 
@@ -10,11 +11,23 @@ from starling._base._errors import ConfigError
 from starling._checkpoints import _record_age
 from starling._checkpoints._load_planner import KEY, is_record
 from starling._checkpoints._saved_state import StepSource
-from starling._loop._training import Training
 from starling._model import _optimizer_state
 from starling._stepping import _schedulers
 
 REMEDY = "give the checkpoint's step to steps(total, start=step)"
+
+
+class Training(Protocol):
+    """What counts a run's steps."""
+
+    step_source: StepSource
+
+    @property
+    def steps_made(self) -> int: ...
+    @property
+    def may_change_start(self) -> bool: ...
+    def start_at(self, steps: int) -> None: ...
+    def note_new_run(self) -> None: ...
 
 
 def _loaded_step(optimizer: torch.optim.Optimizer) -> int:
@@ -45,12 +58,13 @@ def _inferred(
     optimizers: Sequence[torch.optim.Optimizer],
     total: float,
     saves_step: bool,
+    warns: bool,
 ) -> int:
-    known = [one.stepper.steps for one in trainings if one.step_source is not StepSource.UNKNOWN]
+    known = [one.steps_made for one in trainings if one.step_source is not StepSource.UNKNOWN]
     if known:
         return max(known)
     first = trainings[0]
-    step = first.stepper.steps
+    step = first.steps_made
     resumed = _resumed_step(optimizers, total, saves_step)
     warning = ""
     if step < resumed:
@@ -67,7 +81,7 @@ def _inferred(
         counts = (_optimizer_state.update_count(optimizer.state) for optimizer in optimizers)
         if step == 0 and 0 < max(counts) <= total:
             first.note_new_run()
-    if warning and first.session.mesh.is_first:
+    if warning and warns:
         _warnings.warn(warning)
     return step
 
@@ -78,6 +92,7 @@ def settle(
     total: float,
     start: int | None,
     saves_step: bool,
+    warns: bool,
 ) -> None:
     """Moves the trainings to the first step. That of a current record never goes back.
 
@@ -87,17 +102,17 @@ def settle(
         if isinstance(start, bool) or not isinstance(start, numbers.Integral) or start < 0:
             raise ConfigError(f"start is the number of steps made so far, not {start!r}")
     first = trainings[0]
-    step = first.stepper.steps
-    if step != first.stepper.resumed_at or first.session.membership.has_joined:
+    step = first.steps_made
+    if not first.may_change_start:
         if start is not None and start > step:
             raise ConfigError(f"start is {start}, but this job has already trained to step {step}")
         return
     if first.step_source is StepSource.RECORD and (start or 0) <= step:
         return
-    target = _inferred(trainings, optimizers, total, saves_step) if start is None else int(start)
+    target = _inferred(trainings, optimizers, total, saves_step, warns) if start is None else start
     if start is None and target == 0:
         return
     for training in trainings:
-        steps = training.stepper.steps
+        steps = training.steps_made
         if steps < target or (steps > target and training.step_source is not StepSource.RECORD):
-            training.start_at(target)
+            training.start_at(int(target))

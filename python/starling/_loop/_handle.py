@@ -6,18 +6,18 @@ Beside it, _site_handle.py and the public classes, they may import nothing of th
 
 import contextlib
 import math
-from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 import torch
+from torch.nn.parallel import DistributedDataParallel
 
 from starling._base._errors import ConfigError
 from starling._checkpoints._record_age import has_outdated_record
 from starling._checkpoints._replica_state import replica_parts, restore_replica_parts, steps_in
 from starling._checkpoints._saved_state import without_record
+from starling._loop import _metrics
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._trainings import RankInWorker
-from starling._loop._wrapped import AllReduceTrainings, DataParallelTrainings
 from starling._method.engine._stepper import Phase
 from starling._method.plan._facts import Facts
 from starling._method.plan._script_timeout import declare as declare_timeout
@@ -56,7 +56,8 @@ class TrainingHandle:
     @property
     def trained_steps(self) -> int:
         """The same without this site's idle steps, for which a plain loop reads no batches."""
-        timetable = self._trainings.first.stepper.timetable
+        first = self._trainings.first
+        timetable = first and first.stepper.timetable
         return timetable.trained_before(self.step) if timetable else self.step
 
     def refuse_timed_intervals(self) -> None:
@@ -70,8 +71,12 @@ class TrainingHandle:
 
     def has_lost_step(self) -> bool:
         """Whether the script seems to resume from a checkpoint without a step, outside steps()."""
-        is_in_steps = self._trainings.first.stepper.current_iteration is not None
-        return not is_in_steps and self._trainings.has_lost_step()
+        trainings = self._trainings
+        if trainings.first is not None and trainings.first.stepper.current_iteration is not None:
+            return False
+        if trainings.synchronous is not None and trainings.synchronous.is_in_iteration:
+            return False
+        return trainings.has_lost_step()
 
     @property
     def facts(self) -> Facts:
@@ -92,25 +97,28 @@ class TrainingHandle:
 
     @property
     def inner_optimizer(self) -> torch.optim.Optimizer | None:
-        return self._trainings.first.session.optimizer
+        """The torch optimizer of a starling.Optimizer."""
+        return self._trainings.only_optimizer or self._trainings.base.optimizer
 
     @property
     def has_worker_state(self) -> bool:
         """False where the checkpoint of any process serves all, as under DDP."""
-        return not isinstance(self._trainings, AllReduceTrainings)
+        return self._trainings.plain_all_reduce is None
 
     @property
     def has_ended(self) -> bool:
-        return self._trainings.base.session.has_ended
+        return self._trainings.base.has_ended
 
     @property
     def is_inside_averaged(self) -> bool:
-        return self._trainings.first.stepper.phase is Phase.AVERAGED
+        trainings = self._trainings
+        if trainings.synchronous is not None:
+            return trainings.synchronous.is_inside_averaged
+        return trainings.first is not None and trainings.first.stepper.phase is Phase.AVERAGED
 
-    @contextlib.contextmanager
     def average_of_step(
         self, evaluates: bool, is_final: bool | None = None, asks_once: bool = False
-    ) -> Iterator[None]:
+    ) -> contextlib.AbstractContextManager[None]:
         """Inside, the model is the one to evaluate or save. Its weights travel once per step.
 
         Args:
@@ -118,29 +126,33 @@ class TrainingHandle:
             is_final: Whether the run ends with this step. None leaves that to steps().
             asks_once: Lets a site make the further calls of a step without the other sites.
         """
-        with contextlib.ExitStack() as stack:
-            for training in self._trainings.running():
-                stack.enter_context(training.average_of_step(evaluates, is_final, asks_once))
-            yield
+        return self._trainings.averaged(
+            lambda training: training.average_of_step(evaluates, is_final, asks_once)
+        )
 
     def log_values(self) -> dict[str, float]:
         """Returns metrics() for a framework's logs, which under all-reduce stay those of DDP."""
         if self.has_ended or (self.facts.workers_are_equal and not self.facts.is_elastic):
             return {}
-        values = self._trainings.metrics().items()
+        values = _metrics.metrics(self._trainings).items()
         return {f"starling/{name}": value for name, value in values if math.isfinite(value)}
 
     def reshard(self) -> None:
         """Drops the whole parameters that FSDP2 keeps after an evaluation."""
-        self._trainings.base.session.parameters.reshard()
+        self._trainings.base.parameters.reshard()
 
     def before_forward(self) -> None:
         """Announces a training pass that calls neither the wrapper nor its module."""
-        assert isinstance(self._trainings, DataParallelTrainings)
         self._trainings.before_forward(syncs=True)
 
+    @property
+    def ddp(self) -> DistributedDataParallel | None:
+        """The DDP that averages the gradients of the next step, if one does."""
+        replicas = self._trainings.replicas
+        return None if replicas is None else replicas.ddp
+
     def checksums(self) -> list[float]:
-        return [*map(checksum, self._trainings.base.session.parameters.params)]
+        return [*map(checksum, self._trainings.base.parameters.params)]
 
     def start_at(self, steps: int) -> None:
         """Starts the method from a checkpoint that holds nothing of it."""
@@ -150,11 +162,15 @@ class TrainingHandle:
         """Follows the run's last update, as in steps(). All processes call it."""
         for training in self._trainings.running():
             training.end_with_average()
+        if self._trainings.synchronous is not None:
+            self._trainings.synchronous.end_with_average()
 
     def forget_average(self) -> None:
         """Makes average() exchange the weights again, which the script has changed since."""
         for training in self._trainings.running():
             training.stepper.set_average(False)
+        if self._trainings.synchronous is not None:
+            self._trainings.synchronous.average_weights()
 
     def after_checkpoint(self) -> None:
         """Reports that the model and the optimizer were loaded from the same checkpoint."""

@@ -1,9 +1,10 @@
 """starling.Optimizer: any of Starling's methods in a PyTorch training loop."""
 
 import contextlib
+import dataclasses
 import os
 import types
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Literal, NoReturn, SupportsIndex
 
 import torch
@@ -12,15 +13,19 @@ from starling._base import _config, _torch_internals
 from starling._base._errors import ConfigError
 from starling._base._torch_internals import SCALER_ATTRIBUTES
 from starling._base.gpu import _device
-from starling._loop._staged import StagedOptimizerTrainings
+from starling._checkpoints._saved_state import has_record
+from starling._ddp._replicas import Replicas
+from starling._loop._obstacles import plannable
 from starling._loop._training import Training
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._trainings import Trainings
 from starling._method.engine._session import Session
+from starling._method.plan._auto_request import begins_as_ddp
 from starling._method.plan._options import Options
 from starling._method.plan._worker_group import group_of
 from starling._model import _optimizer_patch
 from starling._model._hooks import not_compiled
+from starling._model._wrapper_optimizers import parameters_of
 
 if TYPE_CHECKING:
     from torch.distributed import ProcessGroup
@@ -78,8 +83,8 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
             each step, as DDP does.
         average_buffers: Under the other methods, averages floating-point buffers over all workers
             every `mixing.every_steps` steps.
-        find_unused_parameters: Under all-reduce with compression, leaves alone a parameter that no
-            worker has a gradient for, at the cost of a small all-reduce in each step. The other
+        find_unused_parameters: Under `method="auto"` and all-reduce with compression, allows
+            parameters without a gradient, at the cost of a small all-reduce in each step. The other
             methods always do.
 
     Raises:
@@ -129,29 +134,58 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
             find_unused_parameters=find_unused_parameters,
             names_workers=group is not None,
         )
-        session = Session(
-            options,
-            _device.of(model),
-            lambda: self._init_optimizer(model, inner, params),
-            lambda: self.param_groups,
-        )
+        if inner is not None and begins_as_ddp(options):
+            self._training_set = self._begin_as_ddp(options, model, inner, params)
+        else:
+            session = Session(
+                options,
+                _device.of(model),
+                lambda: self._init_optimizer(model, inner, params),
+                lambda: self.param_groups,
+            )
+            self._training_set = Trainings(session, options)
         base_state = types.SimpleNamespace(
             state_dict=super().state_dict, load_state_dict=super().load_state_dict
         )
-        if session.plan.begins_exact:
-            self._training_set = StagedOptimizerTrainings(session, base_state)
-        else:
-            training = Training(session)
-            training.sync_initial_model()
-            training.run(base_state)
-            self._training_set = Trainings(training, session.model)
-        self._training = self._training_set.base
+        self._training_set.start(syncs_buffers=broadcast_buffers, base_state=base_state)
         if "lr" in self.param_groups[0]:
             self.defaults.setdefault("lr", self.param_groups[0]["lr"])  # Some schedulers read it.
 
     @property
     def _trainings(self) -> Trainings:
         return self._training_set
+
+    @property
+    def _training(self) -> Training | None:
+        """Is None while method="auto" is all-reduce, in which `inner` works by itself."""
+        return self._training_set.first
+
+    def _begin_as_ddp(
+        self,
+        options: Options,
+        model: torch.nn.Module | Sequence[torch.nn.Module],
+        inner: torch.optim.Optimizer,
+        params: Iterable[torch.Tensor | tuple[str, torch.Tensor] | dict[str, Any]] | None,
+    ) -> Trainings:
+        checked: list[torch.nn.Module] = []
+
+        def prepare() -> tuple[torch.nn.Module, None]:
+            checked.append(self._init_optimizer(model, inner, params)[0])
+            return checked[0], None
+
+        base = Session(
+            dataclasses.replace(options, gradients_only=True),
+            _device.of(model),
+            prepare,
+            lambda: plannable(checked[0], self.param_groups),
+        )
+        optimizer = _optimizer_patch.unwrapped(inner)
+        ddp_options = {
+            "broadcast_buffers": options.broadcast_buffers,
+            "find_unused_parameters": options.find_unused_parameters,
+        }
+        replicas = Replicas(base.model, ddp_options, lambda: [*parameters_of(optimizer)])
+        return Trainings(base, options, replicas, optimizer)
 
     def _init_optimizer(
         self,
@@ -196,7 +230,21 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         """
         if self._proxy is not None:
             return self._proxy.step(closure)  # It decides whether the torch optimizer steps.
-        return self._training.step(closure, *map(vars(self).get, SCALER_ATTRIBUTES))
+        scale, found_inf = map(vars(self).get, SCALER_ATTRIBUTES)
+        self._trainings.follow_stage(may_communicate=True)
+        if self._training is not None:
+            return self._training.step(closure, scale, found_inf)
+        synchronous = self._trainings.synchronous
+        assert synchronous is not None and self._inner is not None
+        self._trainings.base.check_usable()
+        if found_inf is not None and found_inf:  # All processes see the same overflow.
+            synchronous.count_step()
+            return None
+        if scale is not None:
+            for parameter in parameters_of(self._inner):
+                if parameter.grad is not None:
+                    parameter.grad.div_(scale.to(parameter.device))
+        return self._inner.step() if closure is None else self._inner.step(closure)
 
     def zero_grad(self, *arguments: Any, **options: Any) -> None:
         """Resets the gradients, through the torch optimizer if there is one."""
@@ -216,11 +264,14 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
     @contextlib.contextmanager
     def no_sync(self) -> Iterator[None]:
         """Backward passes inside only accumulate gradients, as in DDP's `no_sync`."""
-        previous = self._training.mode.set_syncs(False)
-        try:
+        with contextlib.ExitStack() as stack:
+            if replicas := self._trainings.replicas:
+                stack.callback(replicas.set_syncs, replicas.syncs)
+                replicas.set_syncs(False)
+            if self._training is not None:
+                mode = self._training.mode
+                stack.callback(mode.set_syncs, mode.set_syncs(False))
             yield
-        finally:
-            self._training.mode.set_syncs(previous)
 
     def state_dict(self) -> dict[str, Any]:
         """Returns this process's state, with its own parameters and buffers.
@@ -228,6 +279,9 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         Workers differ, so an exact resume needs that of every process. As with torch's optimizers,
         the tensors are not copies, and change when training goes on.
         """
+        if self._training is None:
+            assert self._inner is not None
+            return self._inner.state_dict()
         return self._training.state_dict(at_top=True)
 
     def load_state_dict(self, state_dict: dict[str, Any]) -> None:
@@ -235,7 +289,16 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
 
         Each process loads its own state, or all load worker 0's. A warning says what that loses.
         """
-        self._training.load_state_dict(state_dict, needs_record=True)
+        # torch.distributed.checkpoint gives an optimizer whatever the checkpoint has for it.
+        may_lack_record = self._inner and _torch_internals.in_distributed_checkpoint()
+        if isinstance(state_dict, Mapping) and not (may_lack_record or has_record(state_dict)):
+            raise ConfigError(
+                "this is not the state_dict of a starling.Optimizer; load that of a torch "
+                "optimizer into the torch optimizer"
+            )
+        receiver = self._training or self._inner
+        assert receiver is not None
+        receiver.load_state_dict(state_dict)
 
     def add_param_group(self, param_group: dict[str, Any]) -> None:
         if self._inner is not None:

@@ -14,11 +14,11 @@ class OuterStateHandle(TrainingHandle):
 
     @property
     def is_on_gpu(self) -> bool:
-        return self._trainings.first.session.is_state_on_gpu()
+        return self._trainings.session.is_state_on_gpu()
 
     def gpu_bytes(self, elements: int) -> int:
         """Returns what a state of so many elements would take of a GPU under this plan."""
-        size = self._trainings.first.session.outer_state_size()
+        size = self._trainings.session.outer_state_size()
         return StateSize(elements, *size[1:]).gpu_bytes()
 
     def outer_model(self) -> torch.Tensor:
@@ -30,7 +30,7 @@ class OuterStateHandle(TrainingHandle):
         return self._vector(_OUTER_MOMENTUM)
 
     def _vector(self, name: str) -> torch.Tensor:
-        session = self._trainings.first.session
+        session = self._trainings.session
         session.quiesce()
         vector = _engine_state.entries(session.engine)[name]
         assert isinstance(vector, torch.Tensor)

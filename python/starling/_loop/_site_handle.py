@@ -9,15 +9,14 @@ import torch
 
 from starling._auto._reading import timed_batches
 from starling._comm._terms import Term
+from starling._loop import _step_loop
 from starling._loop._handle import TrainingHandle
 from starling._loop._trainings import Trainings
-from starling._loop._wrapped import DataParallelTrainings
 from starling._method._state_transfer import OptionalShare
 from starling._method.engine._elastic_membership import ElasticMembership
 from starling._method.plan._site_properties import of_setting as property_of_setting
 from starling._method.plan._site_properties import of_tokenizer as property_of_tokenizer
 from starling._model._bytes import digest_of
-from starling._stepping._schedulers import with_schedulers
 from starling._stepping._steps import Idling
 
 __all__ = [
@@ -45,18 +44,19 @@ class SiteHandle(TrainingHandle):
     @property
     def is_idle_step(self) -> bool:
         """Whether this site is to leave out the forward and backward passes of this step."""
-        return self._trainings.first.stepper.is_idle
+        first = self._trainings.first
+        return first is not None and first.stepper.is_idle
 
     def fill_gradients(self) -> None:
         """Leaves zeros after an idle step, for the hooks that read a step's gradients later."""
-        for parameter in self._trainings.first.session.parameters.params:
+        for parameter in self._trainings.session.parameters.params:
             if parameter.grad is None:
                 parameter.grad = torch.zeros_like(parameter)
 
     @property
     def listed_workers(self) -> int:
         """The sites that the folder lists, or the workers of the job."""
-        return self._trainings.listed_workers
+        return self._trainings.base.plan.listed_workers
 
     @property
     def total_steps(self) -> int:
@@ -64,38 +64,39 @@ class SiteHandle(TrainingHandle):
 
     def all_steps(self, total: int, start: int, share: Iterable[object]) -> Iterator[int]:
         """Like steps(), but it also yields the idle steps."""
-        training = self._trainings.begin_loop(total, start)
-        share = with_schedulers(training.session, share)
-        return training.steps(total, share, Idling(self._trainings.may_idle, is_yielded=True))
+        idling = Idling(self._trainings.may_idle, is_yielded=True)
+        return _step_loop.steps(
+            self._trainings, total, start, share, find_schedulers=True, idling=idling
+        )
 
     def forbid_idle_steps(self) -> None:
         self._trainings.forbid_idle_steps()
 
     def set_examples_per_step(self, examples: int) -> None:
         """Gives this process a weight in outer steps, unless the script calls add_tokens()."""
-        self._trainings.first.stepper.tokens.set_examples_per_step(examples)
+        if first := self._trainings.first:
+            first.stepper.tokens.set_examples_per_step(examples)
 
     @property
     def has_started(self) -> bool:
         """Whether the method has been started for an optimizer."""
-        return self._trainings.first.is_running
+        return self._trainings.first is not None and self._trainings.first.is_running
 
     @property
     def is_in_site_loop(self) -> bool:
-        return self._trainings.first.session.membership.is_in_loop
+        return self._trainings.session.membership.is_in_loop
 
     @property
     def do_all_sites_stop(self) -> bool:
-        return self._trainings.first.session.membership.do_all_stop
+        return self._trainings.session.membership.do_all_stop
 
     def load_average_of_step(self) -> None:
         """Puts that model in the place of the own one for good, if it is at hand."""
-        if kept := self._trainings.first.averager.kept:
-            kept.load()
+        if (first := self._trainings.first) and first.averager.kept:
+            first.averager.kept.load()
 
     def require_equal(self, term: Term, value: object) -> None:
         """Refuses sites that have another value. It applies to methods that start later."""
-        assert isinstance(self._trainings, DataParallelTrainings)
         self._trainings.require_equal(term, value)
 
     def report(self, **fields: Any) -> None:
@@ -105,14 +106,14 @@ class SiteHandle(TrainingHandle):
 
     @property
     def _site_membership(self) -> ElasticMembership:
-        membership = self._trainings.first.session.membership
+        membership = self._trainings.session.membership
         assert isinstance(membership, ElasticMembership)
         return membership
 
     @property
     def stops_alone(self) -> bool:
         """Whether this site is about to leave a run that continues."""
-        return self._trainings.first.session.membership.stops_alone
+        return self._trainings.session.membership.stops_alone
 
     @property
     def was_signalled(self) -> bool:
@@ -127,12 +128,12 @@ class SiteHandle(TrainingHandle):
         return self._site_membership.is_offer_common
 
     def gather_from_sites(self, numbers: list[float]) -> dict[int, list[float]]:
-        with self._trainings.first.session.abort_on_error():
+        with self._trainings.session.abort_on_error():
             return self._site_membership.all_gather(numbers)
 
     def copy_model_from(self, site: int) -> None:
         """Gives all sites the weights and buffers that the model of `site` holds now."""
-        session = self._trainings.first.session
+        session = self._trainings.session
         with session.abort_on_error(), self._site_membership.copying_from(site):
             session.parameters.read()
             session.average_weights()
@@ -140,17 +141,19 @@ class SiteHandle(TrainingHandle):
 
     def mark_averaged(self) -> None:
         """Makes averaged() yield the model as it is, without asking other workers."""
-        self._trainings.first.stepper.set_average(True)
+        if first := self._trainings.first:
+            first.stepper.set_average(True)
 
     def note_final_step(self, steps: int) -> None:
         """Tells later sites that training is over, if this one leaves after `steps` steps."""
-        self._trainings.first.session.membership.note_final_step(steps)
+        self._trainings.session.membership.note_final_step(steps)
 
     def leave(self, wait: bool) -> None:
         """Lets the other sites continue. Unlike after close(), the state can still be saved."""
         _departed.add(self._trainings)
-        self._trainings.first.averager.forget_kept()
-        session = self._trainings.first.session
+        if first := self._trainings.first:
+            first.averager.forget_kept()
+        session = self._trainings.session
         if session.has_ended:
             return
         if wait:

@@ -3,27 +3,23 @@
 Both starling.Optimizer and starling.DataParallel delegate to it.
 """
 
-import atexit
 import contextlib
-import functools
-import gc
 import os
-import sys
 import weakref
-from collections.abc import Callable, Iterable, Iterator
-from typing import Any, NamedTuple, TypeVar, cast
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any, TypeVar, cast
 
 import torch
 
 from starling import _engine
 from starling._auto._tuner import AutoTuner
-from starling._base import _torch_internals, _warnings
-from starling._base._errors import ConfigError, Error
+from starling._base import _warnings
+from starling._base._errors import ConfigError
 from starling._checkpoints import _load_planner, _resume, _saved_state
 from starling._checkpoints._saved_state import StepSource
 from starling._comm._communicator import Call
 from starling._comm._script_collectives import ScriptCollectiveCheck
-from starling._loop import _abandoned
+from starling._loop import _initial_model
 from starling._method import _checks
 from starling._method.engine._averaging import Averager, AverageRequest
 from starling._method.engine._session import Session
@@ -33,7 +29,7 @@ from starling._model import _cuda_graphs, _optimizer_patch, _optimizer_state
 from starling._model._optimizer_kinds import stands_in_for
 from starling._model._optimizer_patch import OptimizerPatch, StateDictMethods
 from starling._model._optimizer_set import optimizers_in
-from starling._model._parameters import checksum, ignored, local
+from starling._model._parameters import local
 from starling._model._script_time import script_clock
 from starling._stepping import _overlap, _steps
 from starling._stepping._guards import StepGuards
@@ -42,27 +38,8 @@ from starling._stepping._replica_drift import EndReport, ReplicaDriftCheck
 _Loss = TypeVar("_Loss")
 
 
-class _TrainedParameter(NamedTuple):
-    """A parameter that a closed training has trained."""
-
-    reference: Callable[[], torch.Tensor | None]  # a weak one
-    last_checksum: float | None  # None if the script had loaded other weights by then
-
-
 # The open trainings, oldest first. Their wrappers and optimizers keep them alive.
 _open: "weakref.WeakKeyDictionary[Training, None]" = weakref.WeakKeyDictionary()
-_previously_trained: dict[int, _TrainedParameter] = {}  # by the parameter's id
-
-
-@atexit.register
-def close_all() -> None:
-    crashed = hasattr(sys, "last_value")
-    # Newest first, so that a wrapper's base training outlives those of its optimizers.
-    for training in reversed([*_open]):
-        if training.pid == os.getpid():
-            with contextlib.suppress(Error):
-                training.close(wait=not crashed, at_exit=True, is_end=not crashed)
-    _abandoned.close_at_exit(crashed)
 
 
 def synchronized() -> set[int]:
@@ -106,52 +83,31 @@ def _warn_of_replaced_optimizer(session: Session) -> None:
         )
 
 
-class Training:
-    """Runs one method, such as DiLoCo, on one optimizer's parameters.
+def make_way_for(session: Session) -> None:
+    """Closes the trainings whose hooks would keep exchanging the parameters of `session`."""
+    trained_ids = {id(parameter) for parameter in session.parameters.params}
+    for earlier in list(_open):
+        if any(id(parameter) in trained_ids for parameter in earlier.session.parameters.params):
+            earlier.close()
 
-    All processes construct it together, which connects the workers. `run` then starts the engine.
+
+class Training:
+    """Runs one method, such as DiLoCo, on one optimizer's parameters, from its start to its close.
+
+    All processes construct it together, with a connected `session`. `run` then starts the engine.
+    `further_record` takes the step, and returns what else a checkpoint is to hold.
     """
 
-    def __init__(self, session: Session) -> None:
-        self.pid = os.getpid()
-        self.is_open = False
+    def __init__(
+        self, session: Session, further_record: Callable[[int], dict[str, str]] | None = None
+    ) -> None:
+        self.session = session
         self.is_running = False
-        self.waits_at_close = True  # for the other processes; False after a crash
         self.step_source = StepSource.UNKNOWN
+        self._further_record = further_record
         self._is_in_last_iteration = False  # of steps()
         self._last_record_id = 0
         _saved_state.prepare_distributed_saves()
-        self._use_session(session)
-        self._on_close: list[Callable[[], None]] = []
-        self._unsynced_check = _checks.UnsyncedParameterCheck(session.model, synchronized)
-        self._belongs_to_module = session.options.is_module and session.optimizer is not None
-        mesh = session.mesh
-        facts = session.facts
-        notes = list(facts.notes)
-        if facts.workers == 1 and len(mesh.peer_groups) > 1 and not facts.replicated:
-            notes.append(
-                "starling: group= holds all processes, so no method has anybody to mix with"
-            )
-        if mesh.is_first and not self._belongs_to_module:
-            for note in notes:
-                _warnings.show(note)  # Scripts filter the engine's notes by their first words.
-        if mesh.is_first:
-            _warn_of_replaced_optimizer(session)
-        if not self._belongs_to_module:
-            if any(earlier.stepper.steps for earlier in _open):
-                gc.collect()  # The script may have dropped one, whose memory this one needs.
-            _abandoned.close_waiting(mesh)
-        trained_ids = {id(parameter) for parameter in session.parameters.params}
-        for earlier in list(_open):  # Its hooks would keep exchanging these parameters.
-            if any(id(parameter) in trained_ids for parameter in earlier.session.parameters.params):
-                if earlier.is_running or not self._belongs_to_module:
-                    earlier.close()
-        session.connect()
-        self.is_open = True
-        _open[self] = None
-
-    def _use_session(self, session: Session) -> None:
-        self.session = session
         self.stepper = Stepper(session)
         if timetable := self.stepper.timetable:
             timetable.set_tuner(AutoTuner(session, timetable))
@@ -161,20 +117,22 @@ class Training:
         self.averager = Averager(self.stepper, self._reconciler)
         self._drift_check: ReplicaDriftCheck | None = None
         self._collective_check: ScriptCollectiveCheck | None = None
-
-    def _replace_session(self, make_session: Callable[[], Session]) -> None:
-        """Starts another method on the same optimizer, at step 0. All processes call it."""
-        self._stop_checks()
-        self.mode.cancel_profile('method="auto" has changed its method')
-        self.session.close(wait=True, is_between_steps=True)
-        self._use_session(make_session())
-        self.session.connect()
-        self._start_method()
+        self._on_close: list[Callable[[], None]] = []
+        self._after_step: list[Callable[[], None]] = []
+        self._unsynced_check = _checks.UnsyncedParameterCheck(session.model, synchronized)
+        if session.mesh.is_first:
+            _warn_of_replaced_optimizer(session)
+        self.is_open = True
+        _open[self] = None
 
     @property
-    def is_waiting(self) -> bool:
-        """Whether it belongs to a DataParallel whose method waits for an optimizer."""
-        return self.session.options.is_module and not self.is_running
+    def steps_made(self) -> int:
+        return self.stepper.steps
+
+    @property
+    def may_change_start(self) -> bool:
+        has_trained = self.stepper.steps != self.stepper.resumed_at
+        return not (has_trained or self.session.membership.has_joined)
 
     @property
     def has_loaded_weights(self) -> bool:
@@ -184,89 +142,43 @@ class Training:
     def on_close(self, callback: Callable[[], None]) -> None:
         self._on_close.append(callback)
 
-    def sync_initial_model(self) -> None:
-        """Gives all workers worker 0's model, or their mean where they have trained it."""
+    def after_each_step(self, callback: Callable[[], None]) -> None:
+        self._after_step.append(callback)
+
+    def start_from_mean(self) -> None:
+        """Averages the optimizer's parameters, which the script may have changed since wrapping."""
         session = self.session
         sync = session.model_sync(divides=True)
         with session.abort_on_error():
             session.comm.checked_barrier(Call.START)
-            if self._belongs_to_module:  # The DataParallel has synchronized all other tensors.
-                with self._reconciler.syncing():
-                    sync.mean([*map(local, session.parameters.params)])
-                return
-            parameters, were_buffers_trained = self._were_trained()
-            buffers = dict.fromkeys(session.model.buffers(), were_buffers_trained)
-            ignored_ids = ignored(session.model)
-            # Replicas may differ in their buffers, and can still divide the parameters.
-            for tensors in parameters, buffers:
-                trained = []
-                untrained = []
-                for tensor, was_trained in tensors.items():
-                    if id(tensor) in ignored_ids:
-                        continue
-                    if tensor.layout != torch.strided or not local(tensor).numel():
-                        continue
-                    if was_trained and tensor.is_floating_point():
-                        trained.append(local(tensor))
-                    else:
-                        untrained.append(local(tensor))
-                sync.mean(trained)
-                sync.broadcast(untrained)
+            with self._reconciler.syncing():
+                sync.mean([*map(local, session.parameters.params)])
 
-    def _were_trained(self) -> tuple[dict[torch.Tensor, bool], bool]:
-        """Returns whether earlier trainings have trained each parameter, and the buffers.
+    def run(
+        self, base_state: StateDictMethods | None = None, loaded: Mapping[str, Any] | None = None
+    ) -> None:
+        """Starts the engine, and resumes from the record in `loaded` or else in the optimizer.
 
-        Parameters that another training synchronizes now are left out.
+        Without a torch optimizer, `base_state` saves and loads for it.
         """
         session = self.session
-        synchronized_ids = synchronized()
-        all_parameters = [*self.session.model.parameters()]
-        parameters = [
-            parameter for parameter in all_parameters if id(parameter) not in synchronized_ids
-        ]
-        # The columns count the workers that have trained a parameter, those that have replaced it
-        # since, and whether worker 0 has. The first row keeps the tensor from being empty.
-        rows = [[0, 0, 0]]
-        for parameter in parameters:
-            earlier = _previously_trained.get(id(parameter))
-            if earlier is None or earlier.reference() is not parameter:
-                rows.append([0, 0, 0])
-                continue
-            has_replaced = checksum(parameter) != earlier.last_checksum
-            rows.append([1, has_replaced, has_replaced and session.mesh.worker == 0])
-        counts = session.comm.sum(torch.tensor(rows, device="cpu").view(-1)).view(-1, 3).tolist()
-        needs_mean = []
-        for trained, replaced, replaced_by_first in counts[1:]:
-            # Worker 0 may load weights for all, as it does for DDP.
-            only_first_replaced = replaced == 1 and replaced_by_first == 1
-            needs_mean.append(trained > 0 and not only_first_replaced)
-        were_buffers_trained = any(needs_mean) or len(parameters) < len(all_parameters)
-        return dict(zip(parameters, needs_mean, strict=True)), were_buffers_trained
-
-    def run(self, base_state: StateDictMethods | None = None) -> None:
-        """Starts the engine. Without a torch optimizer, `base_state` saves and loads for it."""
-        optimizer = self.session.optimizer
-        if self.session.options.site is not None:
-            _check_site_is_free(self.session.options.site)
-        self._start_method()
+        optimizer = session.optimizer
+        if session.options.site is not None:
+            _check_site_is_free(session.options.site)
+        self.mode.start()
+        if session.facts.workers > 1 and not session.facts.workers_are_equal:
+            self._drift_check = ReplicaDriftCheck(self.stepper, self.averager, synchronized)
+            self._collective_check = ScriptCollectiveCheck(session.mesh, session.facts.every_steps)
         self.is_running = True
         # A training that only averages gradients has neither, and never saves or loads.
         self._torch_state = cast(StateDictMethods, optimizer or base_state)
         if optimizer is None:
             return
         self._patch_optimizer(optimizer)
-        # The script has loaded a checkpoint into the torch optimizer already.
-        if _saved_state.KEY in optimizer.param_groups[0]:
-            self._resume_from_optimizer()
+        if loaded is not None or _saved_state.KEY in optimizer.param_groups[0]:
+            self._resume_beside(optimizer, loaded)
         elif _optimizer_state.has_loaded_state(optimizer):
             self._warn_of_missing_record()
-
-    def _start_method(self) -> None:
-        self.mode.start()
-        facts = self.session.facts
-        if facts.workers > 1 and not facts.workers_are_equal:
-            self._drift_check = ReplicaDriftCheck(self.stepper, self.averager, synchronized)
-            self._collective_check = ScriptCollectiveCheck(self.session.mesh, facts.every_steps)
 
     def _stop_checks(self) -> None:
         if self._drift_check is not None:
@@ -274,10 +186,15 @@ class Training:
         if self._collective_check is not None:
             self._collective_check.close()
 
-    def _resume_from_optimizer(self) -> None:
-        assert self.session.optimizer is not None
-        torch_state, record = _saved_state.split_state(self._torch_state.state_dict(), self.session)
-        del self.session.optimizer.param_groups[0][_saved_state.KEY]
+    def _resume_beside(
+        self, optimizer: torch.optim.Optimizer, loaded: Mapping[str, Any] | None
+    ) -> None:
+        """The script has loaded a checkpoint into the torch optimizer already."""
+        state = self._torch_state.state_dict()
+        if loaded is not None:
+            state = _saved_state.with_record_of(loaded, state, at_top=True)
+        torch_state, record = _saved_state.split_state(state, self.session)
+        optimizer.param_groups[0].pop(_saved_state.KEY, None)
         if record is not None:
             self._resume(torch_state, record, None)
 
@@ -335,13 +252,9 @@ class Training:
         facts = self.session.facts
         has_peers = facts.workers > 1 or facts.is_elastic
         is_as_ddp = facts.replicated and self.session.optimizer is not None
-        if not is_as_ddp or (has_peers and self._steps_differ()):
+        steps_differ = facts.is_elastic or self.stepper.timetable or facts.every_steps > 1
+        if not is_as_ddp or (has_peers and steps_differ):
             _cuda_graphs.refuse_captured_step()
-
-    def _steps_differ(self) -> bool:
-        """Whether the host is known to decide what a step exchanges."""
-        facts = self.session.facts
-        return facts.is_elastic or self.stepper.timetable is not None or facts.every_steps > 1
 
     def _make_step(self, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> None:
         _load_planner.forget_filled()
@@ -353,6 +266,8 @@ class Training:
         if self._drift_check and self._collective_check:
             self._drift_check.after_step()
             self._collective_check.after_step(self.stepper.steps)
+        for callback in self._after_step:
+            callback()
         if self._is_in_last_iteration:
             self.end_with_average()
 
@@ -471,21 +386,19 @@ class Training:
         if self._drift_check:
             self._drift_check.after_save()
         final = self.averager.final
+        further = self._further_record(self.stepper.steps) if self._further_record else {}
         state = _saved_state.state_dict(
             self.stepper,
             self._reconciler,
             torch_state,
             final.own_model if final else self.averager.backup,
             at_top,
-            self._record_of_stages() | (final.record() if final else {}),
+            further | (final.record() if final else {}),
         )
         self._last_record_id = id(_saved_state.in_first_group(state))
         return state
 
-    def _record_of_stages(self) -> dict[str, str]:
-        return {}
-
-    def load_state_dict(self, state_dict: dict[str, Any], needs_record: bool = False) -> None:
+    def load_state_dict(self, state_dict: dict[str, Any]) -> None:
         torch_state, record = _saved_state.split_state(
             state_dict, self.session, self._last_record_id
         )
@@ -493,14 +406,6 @@ class Training:
         if record is not None:
             self._resume(torch_state, record, load_torch_state)
             return
-        # torch.distributed.checkpoint gives an optimizer whatever the checkpoint has for it.
-        if needs_record and not (
-            self.session.optimizer and _torch_internals.in_distributed_checkpoint()
-        ):
-            raise ConfigError(
-                "this is not the state_dict of a starling.Optimizer; load that of a torch "
-                "optimizer into the torch optimizer"
-            )
         load_torch_state(torch_state)
         self._warn_of_missing_record()
 
@@ -508,12 +413,7 @@ class Training:
         """Lets a later training of these parameters start from the workers' mean."""
         if not (self.is_running and self.stepper.steps) or self.session.facts.workers_are_equal:
             return
-        changed = self._reconciler.changed()
-        for parameter, was_loaded in zip(self.session.parameters.params, changed, strict=True):
-            forget = functools.partial(_previously_trained.pop, id(parameter))
-            last_checksum = None if was_loaded else checksum(parameter)
-            reference = weakref.ref(parameter, forget)
-            _previously_trained[id(parameter)] = _TrainedParameter(reference, last_checksum)
+        _initial_model.remember(self.session.parameters.params, self._reconciler.changed())
 
     def close(self, wait: bool = True, at_exit: bool = False, is_end: bool = False) -> None:
         """Ends the training. Without `is_end`, another takes over or the script has crashed."""
@@ -540,7 +440,6 @@ class Training:
         self.averager.forget_kept()
         session = self.session
         drift_check = self._drift_check if is_end else None
-        self.waits_at_close = wait and not session.has_ended
         self._stop_checks()
         for callback in self._on_close:
             callback()

@@ -7,9 +7,9 @@ from typing import Any
 
 import torch
 
+from starling._loop import _metrics, _step_loop
 from starling._loop._trainings import Trainings
 from starling._profiling import _profile
-from starling._stepping._schedulers import with_schedulers
 from starling._stepping._steps import Idling
 
 
@@ -47,18 +47,14 @@ class TrainingMixin:
                 than the others. It keeps the last one, and those in which `step` or `step + 1` is a
                 multiple of 50. The site's data then gets less weight.
         """
-        training = self._trainings.begin_loop(total, start)
-        if find_schedulers:
-            share = with_schedulers(training.session, share)
-        may_idle = idle_steps and self._trainings.may_idle
-        steps = training.steps(total, share, Idling(is_allowed=may_idle, is_yielded=False))
-        return self._trainings.ending_with_average(steps, total)
+        idling = Idling(is_allowed=idle_steps and self._trainings.may_idle, is_yielded=False)
+        return _step_loop.steps(self._trainings, total, start, share, find_schedulers, idling)
 
     def skip_step(self) -> None:
         """Takes the place of the optimizers' `step()` where this worker alone leaves it out.
 
-        The worker drops its gradients, and still mixes. Under plain `allreduce` all see the same
-        gradient, so all must skip.
+        The worker drops its gradients, and still mixes. Processes that average their gradients in
+        every step, as under all-reduce, must all skip.
         """
         self._trainings.skip_step()
 
@@ -97,10 +93,8 @@ class TrainingMixin:
                 before its last iteration, unless an earlier step's call has given the same outer
                 model. Otherwise the default gives the result of `average`.
         """
-        with contextlib.ExitStack() as stack:
-            for training in self._trainings.running():
-                stack.enter_context(training.averaged(exact))
-            yield self._trainings.module
+        with self._trainings.averaged(lambda training: training.averaged(exact)):
+            yield self._trainings.model
 
     def average(self, *, exact: bool = False) -> None:
         """Replaces every worker's model by the average, as at the end of training.
@@ -113,8 +107,7 @@ class TrainingMixin:
                 outer model in about five bits. With True they send their whole weights, as they
                 do with any other method, or if the script constrains its weights.
         """
-        for training in self._trainings.running():
-            training.average(exact)
+        self._trainings.average(exact)
 
     def profile(
         self,
@@ -139,7 +132,7 @@ class TrainingMixin:
     @property
     def worker(self) -> int:
         """This process's worker: its rank, the number of its `group`, or the rank of its `site`."""
-        return self._trainings.worker
+        return self._trainings.base.plan.worker
 
     @property
     def workers(self) -> int:
@@ -149,7 +142,7 @@ class TrainingMixin:
     @property
     def members(self) -> list[int]:
         """The workers that make this step. With `site` they are known from `steps` on."""
-        return self._trainings.members
+        return _metrics.members(self._trainings)
 
     @property
     def history(self) -> dict[str, Any]:
@@ -157,18 +150,18 @@ class TrainingMixin:
 
         `set={"faults": history}` replays them.
         """
-        return self._trainings.history()
+        return _metrics.history(self._trainings)
 
     @property
     def contributions(self) -> dict[int, float]:
         """Each worker's weight in the last average over all. Those without any are left out."""
-        return self._trainings.contributions()
+        return _metrics.by_worker(self._trainings).weights
 
     @property
     def logged(self) -> dict[str, float]:
         """The latest value of each name that this worker's method has given to `w.log`."""
         first = self._trainings.first
-        return {} if first.is_waiting else first.session.local_engine.logged()
+        return first.session.local_engine.logged() if first and first.is_running else {}
 
     @property
     def bytes_sent(self) -> int:
@@ -184,7 +177,7 @@ class TrainingMixin:
         `weight/N` is its weight, and `norm/N` the norm of its pseudo-gradient, if the outer step
         has exchanged those. `rejections/N` counts the outer steps that have rejected it, if any.
         """
-        return self._trainings.metrics()
+        return _metrics.metrics(self._trainings)
 
     def close(self) -> None:
         """Waits for exchanges in flight, releases the model, and frees the process groups.

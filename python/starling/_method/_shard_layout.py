@@ -51,7 +51,7 @@ class ShardLayout:
     def __init__(
         self, mesh: WorkerMesh, parameters: Parameters, replicas: "dist.ProcessGroup | None"
     ) -> None:
-        """`replicas` are the worker's processes if neither DDP nor FSDP2 connects them."""
+        """`replicas` are the worker's processes if a DDP outside the model connects them."""
         self.processes = len(mesh.worker_ranks)
         self.rank = mesh.rank_in_worker
         self.shards = self.processes if parameters.sharded else 1

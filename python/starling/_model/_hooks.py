@@ -117,14 +117,6 @@ def after_whole_backward(callback: Callable[[], None]) -> None:
     queue_last()
 
 
-def gets_gradient(parameter: torch.Tensor) -> bool:
-    """Returns whether the running backward pass reaches `parameter`."""
-    if not parameter.requires_grad:
-        return False
-    with torch.enable_grad():
-        return _torch_internals.will_run(torch.autograd.graph.get_gradient_edge(parameter).node)
-
-
 def roots_of(model: torch.nn.Module) -> list[torch.nn.Module]:
     """Returns the modules that the script calls, of which a list stands for several."""
     return list(model) if type(model) is torch.nn.ModuleList else [model]

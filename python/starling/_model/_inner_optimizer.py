@@ -131,12 +131,25 @@ class InnerOptimizer:
         else:
             self.step()
 
-    def _checked_step(self) -> None:
-        """Steps, and refuses an optimizer that communicates or keeps master weights."""
+    def _probe(self) -> torch.Tensor:
+        """Returns the values of a parameter that is likely to move, and to be like no other."""
         own = {id(p) for group in self._optimizer.param_groups for p in group["params"]}
         trained = [p for p in self._parameters.params if id(p) in own] or self._parameters.params
-        probe = min(trained, key=lambda p: (p.grad is None, p.numel() < 16))
-        values = local(probe)
+        return local(min(trained, key=lambda p: (p.grad is None, p.numel() < 16)))
+
+    def seems_to_copy_weights(self) -> bool:
+        values = self._probe()
+        return not self._is_builtin and any(
+            other.numel() == values.numel()
+            and other.data_ptr() != values.data_ptr()
+            and torch.equal(other.to(values).view(values.shape), values)
+            for other in map(local, _tensors_in(self._optimizer))
+            if other.layout == torch.strided and other.is_contiguous()
+        )
+
+    def _checked_step(self) -> None:
+        """Steps, and refuses an optimizer that communicates or keeps master weights."""
+        values = self._probe()
         before = values.clone()
         collectives_before = collectives()
         self.step()
@@ -145,15 +158,8 @@ class InnerOptimizer:
         if torch.equal(before, values):  # A schedule may begin at 0.
             return
         self._checks_left -= 1
-        has_copy = any(
-            other.numel() == values.numel()
-            and other.data_ptr() != values.data_ptr()
-            and torch.equal(other.to(values).view(values.shape), values)
-            for other in map(local, _tensors_in(self._optimizer))
-            if other.layout == torch.strided and other.is_contiguous()
-        )
         # Averages of the weights equal them in a first step, or now and then.
-        self._steps_with_copy = self._steps_with_copy + 1 if has_copy else 0
+        self._steps_with_copy = self._steps_with_copy + 1 if self.seems_to_copy_weights() else 0
         if self._steps_with_copy == 3:
             raise self._unsupported_error(
                 "keeps its own copy of the weights, and so would undo their mixing",

@@ -15,6 +15,8 @@ from starling._model._hooks import not_compiled
 
 _FRAMEWORKS = ("accelerate.", "lightning.", "lightning_fabric.", "pytorch_lightning.")
 
+_LISTENER = "_starling_listener"
+
 _step_listeners: set[Callable[[torch.optim.Optimizer], None]] = set()
 # The step() calls that the script is inside, bound to its arguments, by the optimizer's id.
 _active_steps: dict[int, Callable[[], Any]] = {}
@@ -158,9 +160,12 @@ def _before_any_step(
     optimizer: torch.optim.Optimizer, arguments: tuple[Any, ...], options: dict[str, Any]
 ) -> _torch_internals.CallArguments | None:
     """Catches a step() that has bypassed its patch, such as one that was looked up earlier."""
-    if _updating or _torch_internals.is_placeholder(optimizer):
+    attributes = vars(optimizer)
+    if _updating or _torch_internals.PLACEHOLDER in attributes:
         return None
-    if OptimizerPatch.of(optimizer) is None:
+    if _LISTENER in attributes:
+        attributes[_LISTENER](optimizer)
+    elif OptimizerPatch.of(optimizer) is None:
         for notify in _step_listeners:
             notify(optimizer)
     patch = OptimizerPatch.of(optimizer)  # A listener may have patched it.
@@ -176,6 +181,15 @@ def _hook_all_steps() -> None:
     module = importlib.import_module("torch.optim.optimizer")
     if hasattr(module, "register_optimizer_step_pre_hook"):
         module.register_optimizer_step_pre_hook(_before_any_step)
+
+
+def set_step_listener(
+    optimizer: torch.optim.Optimizer, notify: Callable[[torch.optim.Optimizer], None] | None
+) -> None:
+    """Calls `notify` before this optimizer's steps, in place of the listeners of `watch_steps`."""
+    vars(optimizer).pop(_LISTENER, None)
+    if notify is not None:
+        vars(optimizer)[_LISTENER] = notify
 
 
 def watch_steps(notify: Callable[[torch.optim.Optimizer], None]) -> None:

@@ -135,18 +135,14 @@ def _check_wrappers(model: torch.nn.Module, group: Sequence[int] | None) -> bool
 
 
 def of_model(
-    model: torch.nn.Module,
-    groups: Groups,
-    group: Sequence[int] | None,
-    also: Collection[str],
-    is_averaged: bool,
+    model: torch.nn.Module, groups: Groups, group: Sequence[int] | None, also: Collection[str]
 ) -> "Parameters":
     """Returns the parameters of `groups` that are trained, or are named in `also`.
 
-    `group` has a worker's ranks. With `is_averaged`, Starling itself averages its gradients.
+    `group` has a worker's ranks, if the script itself runs DDP or FSDP2 among them.
     """
     _reshard(model)
-    sharded = _check_wrappers(model, None if is_averaged else group)
+    sharded = _check_wrappers(model, group)
     parameters = Parameters(model, groups, also, sharded)
     if sharded or parameters.has_half:
         return CopiedParameters(model, groups, also, sharded)
@@ -316,6 +312,10 @@ class Parameters:
                 if name not in non_persistent and buffer.layout == torch.strided:
                     buffers[uncompiled(f"{prefix}.{name}").lstrip(".")] = local(buffer)
         return buffers
+
+    def lay_out(self, offsets: Sequence[int]) -> None:
+        """Lets `views_of` and `between` work without any memory of x or g."""
+        self._offsets = offsets
 
     def allocate(
         self,

@@ -8,7 +8,7 @@ import socket
 import statistics
 import sys
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -21,7 +21,6 @@ from starling._comm import _worker_mesh
 from starling._comm._communicator import Call
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._method.engine._session import Session
-from starling._method.engine._stepper import Stepper
 from starling._profiling import _link_rates, _method_costs
 
 Methods = Sequence[str] | Mapping[str, _config.Config]
@@ -145,13 +144,18 @@ def _describe_method(name: str, method: _config.Config) -> dict[str, object]:
 class Profiler:
     """Records the steps after a call of profile(), and then measures and writes the profile.
 
-    All ranks must construct it together. The StepMode that holds it reports each step to it.
+    All ranks must construct it together. Its holder reports each step to it.
     """
 
     def __init__(
-        self, stepper: Stepper, is_busy: bool, folder: object, steps: int, methods: Methods | None
+        self,
+        session: Session,
+        first_step: int,
+        is_busy: bool,
+        folder: object,
+        steps: int,
+        methods: Methods | None,
     ) -> None:
-        session = stepper.session
         session.check_usable()
         self._steps = steps
         self._count = 0
@@ -162,7 +166,10 @@ class Profiler:
         self._plan: object = None  # under which the steps so far were made
         self._recording: _timeline.Recording | None = None
         answers = _worker_mesh.gather(
-            lambda: (self._check(stepper, is_busy, folder, methods), socket.gethostname()),
+            lambda: (
+                (first_step, self._check(session, is_busy, folder, methods)),
+                socket.gethostname(),
+            ),
             session.parameters.device,
             session.options.process_group,
         )
@@ -176,10 +183,9 @@ class Profiler:
             raise ConfigError("profile() needs the same number of workers on each machine")
 
     def _check(
-        self, stepper: Stepper, is_busy: bool, folder: object, methods: Methods | None
+        self, session: Session, is_busy: bool, folder: object, methods: Methods | None
     ) -> object:
         """Validates and keeps the arguments, and returns what all workers must agree on."""
-        session = stepper.session
         if session.facts.needs_steps:
             raise ConfigError(
                 "profile() needs workers that make the same steps over a process group, which "
@@ -207,7 +213,7 @@ class Profiler:
                 tempfile.TemporaryFile(dir=self._folder).close()
         except OSError as error:
             raise ConfigError(f"profile() cannot write to {folder}: {error.strerror}") from error
-        return stepper.steps, self._steps, self._described
+        return self._steps, self._described
 
     @staticmethod
     def _check_methods(session: Session, methods: object) -> dict[str, _config.Config]:
@@ -239,9 +245,8 @@ class Profiler:
         if self._is_rank_zero:
             _warnings.warn(f"no profile was written to {self._folder}: {why}")
 
-    def end_step(self, stepper: Stepper) -> bool:
+    def end_step(self, session: Session, steps: int, barrier: Callable[[Call], object]) -> bool:
         """Returns whether it needs more steps."""
-        session = stepper.session
         if self._plan is not session.plan:  # Parameters were added, so the recording restarts.
             self._stop()
             self._plan = session.plan
@@ -249,21 +254,20 @@ class Profiler:
         self._count += 1
         if self._count == _WARMUP_STEPS:
             self._recording = _timeline.record(session.parameters.device)
-        self.add(_timeline.STEP_END, stepper.steps - 1)
+        self.add(_timeline.STEP_END, steps - 1)
         left = _WARMUP_STEPS + self._steps - self._count
         self.holds_buckets_back = session.facts.defers_update and left <= self._steps // 2
         if left == 0:
-            self._finish(stepper)
+            self._finish(session, barrier)
         return left > 0
 
-    def _finish(self, stepper: Stepper) -> None:
-        session = stepper.session
+    def _finish(self, session: Session, barrier: Callable[[Call], object]) -> None:
         recording = self._recording
         comm = session.comm
         mesh = session.mesh
         assert recording is not None and isinstance(comm, ProcessGroupCommunicator)
         self._stop()
-        stepper.checked_barrier(Call.PROFILE)
+        barrier(Call.PROFILE)
         comm.checked_barrier(Call.PROFILE)  # All leave this second barrier at the same time.
         events = recording.events()
         buckets, sizes = _buckets(session)

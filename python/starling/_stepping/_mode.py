@@ -9,6 +9,8 @@ from torch.nn.parallel import DistributedDataParallel
 
 from starling._base import _timeline, _torch_internals
 from starling._base._errors import RunError
+from starling._comm._communicator import Call
+from starling._method.engine._session import Session
 from starling._method.engine._state_reconciler import StateReconciler
 from starling._method.engine._stepper import Phase, Stepper
 from starling._model import _hooks
@@ -18,13 +20,19 @@ if TYPE_CHECKING:
     from torch.utils.hooks import RemovableHandle
 
 
+def no_step_error(step: int) -> RunError:
+    return RunError(
+        f"iteration {step} of steps() has made no step; each calls step() or skip_step() once"
+    )
+
+
 class Profiler(Protocol):
     """Receives the events of each step while profile() records."""
 
     holds_buckets_back: bool
 
     def add(self, kind: int, detail: object = None) -> None: ...
-    def end_step(self, stepper: Stepper) -> bool: ...
+    def end_step(self, session: Session, steps: int, barrier: Callable[[Call], object]) -> bool: ...
     def cancel(self, why: str) -> None: ...
 
 
@@ -320,8 +328,9 @@ class StepMode:
         self._end_step_of_profile()
 
     def _end_step_of_profile(self) -> None:
+        stepper = self._stepper
         profiler = self.set_profiler(None)
-        if profiler is not None and profiler.end_step(self._stepper):
+        if profiler and profiler.end_step(self._session, stepper.steps, stepper.checked_barrier):
             self.set_profiler(profiler)
 
     def _end_in_engine(self) -> None:
@@ -341,6 +350,4 @@ class StepMode:
 
     def after_iteration_without_step(self, step: int) -> None:
         """Handles an iteration of steps() in which the engine's step count has not advanced."""
-        raise RunError(
-            f"iteration {step} of steps() has made no step; each calls step() or skip_step() once"
-        )
+        raise no_step_error(step)

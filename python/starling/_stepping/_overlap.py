@@ -10,14 +10,11 @@ from starling._method.engine._session import Session
 from starling._method.engine._state_reconciler import StateReconciler
 from starling._method.engine._stepper import Phase, Stepper
 from starling._model._hooks import after_whole_backward
-from starling._stepping._exact import ExactMode
 from starling._stepping._guards import StepGuards
 from starling._stepping._mode import StepMode
 
 
 def mode_of(session: Session) -> type[StepMode]:
-    if session.options.is_exact_stage:
-        return ExactMode
     if not session.facts.defers_update:
         return InBackwardMode if session.options.in_backward else StepMode
     if not session.options.gradients_only:

@@ -172,7 +172,7 @@ class Session:
         device = self.parameters.device
         if device.type != "cuda" or self.facts.offloads or self.plan.may_move_state:
             return
-        if self.options.is_node_stage:  # The choice of that stage has counted the workspace.
+        if self.options.takes_over:
             lanes.reserve_for_drain(self.outer_state_size().workspace_bytes())
         elif self.facts.stays_in_flight:
             self._drain_reserve = DrainReserve(device)

@@ -139,9 +139,6 @@ class StateReconciler:
         if self.checksums is None and self._stepper.phase is not Phase.AVERAGED:
             self.checksums = self._checksums()
 
-    def forget_loads(self) -> None:
-        self.checksums = None
-
     def changed(self) -> list[bool]:
         """Returns for each parameter whether load_state_dict() has changed it."""
         if self.checksums is None:

@@ -7,10 +7,9 @@ There are three ways.
   which may differ, and exchanges that outlast their step.
 """
 
-from typing import NamedTuple, cast
+from typing import NamedTuple
 
 import torch
-import torch.distributed as dist
 
 from starling import _engine
 from starling._base._errors import ConfigError
@@ -55,8 +54,7 @@ class ExchangeLayout:
         self._options = options
         self._plan = plan
         facts = plan.facts
-        node = cast(dist.ProcessGroup, options.group) if options.is_node_stage else None
-        shard_layout = ShardLayout(mesh, plan.parameters, node)
+        shard_layout = ShardLayout(mesh, plan.parameters, options.replicas)
         self.shard_layout = shard_layout
         self._why_no_resharding = self._find_resharding_obstacle()
         self.lanes: list[LanePlan] = []  # of all processes, if the outer step runs in lanes

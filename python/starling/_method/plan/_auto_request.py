@@ -3,8 +3,12 @@
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple, cast
 
+import torch
+import torch.distributed as dist
+
 from starling._base import _config
 from starling._base._errors import ConfigError
+from starling._comm._worker_mesh import check_distributed
 from starling._method.plan import _stages
 from starling._method.plan._options import Options
 from starling._method.plan._stages import Stage
@@ -128,9 +132,16 @@ def _resolve_auto(given: _config.Overrides | None) -> MethodRequest:
 
 def resolve(options: Options) -> MethodRequest:
     method = options.method
-    if options.is_exact_stage:
-        given = _flattened(options.overrides)
-        return MethodRequest(_stages.ALL_REDUCE, {k: given[k] for k in given if k in _OF_ANY_STAGE})
     if method not in ("auto", RECIPE):
         return MethodRequest(method, options.overrides)
     return (_resolve_auto if method == "auto" else _resolve_named)(options.overrides)
+
+
+def begins_as_ddp(options: Options) -> bool:
+    """Whether this is method="auto" in one job, and the script leaves the workers to it."""
+    check_distributed()
+    is_one_job = options.site is None and options.process_group is None
+    tunes_recipe = options.in_backward or options.lanes is not None
+    is_supported = torch.__version__ >= "2.7" and dist.get_backend() != "mpi"
+    is_open = is_one_job and is_supported and not (options.names_workers or tunes_recipe)
+    return options.method == "auto" and is_open and resolve(options).may_begin_exact

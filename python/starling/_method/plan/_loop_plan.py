@@ -7,7 +7,6 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 import torch
-import torch.distributed as dist
 
 from starling import _engine
 from starling._base import _config
@@ -101,9 +100,8 @@ class Plan:
         has_group = options.group is not None
         has_inner = optimizer is not None or options.gradients_only
         self.has_inner = has_inner
-        parameters = _parameters.of_model(
-            model, groups, mesh.worker_ranks if has_group else None, also, options.is_node_stage
-        )
+        script_group = mesh.worker_ranks if has_group and options.replicas is None else None
+        parameters = _parameters.of_model(model, groups, script_group, also)
         self.parameters = parameters
         if parameters.has_half and not has_inner:
             raise ConfigError(
@@ -144,7 +142,7 @@ class Plan:
             sharded=parameters.sharded,
             one_update=one_update or self.is_whole,
             may_send_x=not (options.deterministic or parameters.is_copy),
-            may_defer=not (options.in_backward or options.is_exact_stage),
+            may_defer=not options.in_backward,
             saves_gpu_memory=saves_memory,
             narrow_vectors=False,
             rehearse=mesh.is_first,
@@ -160,8 +158,7 @@ class Plan:
             ],
         )
         self._plan_in_engine()
-        sends_gradients = self.facts.replicated and not options.is_exact_stage
-        if sends_gradients and parameters.has_half:
+        if self.facts.replicated and parameters.has_half:
             self._send_as_ddp_does()
         if saves_memory and has_inner:
             in_place_class = self._choose_in_place_class()
@@ -179,8 +176,7 @@ class Plan:
             self._check_with_several_optimizers()
         if options.process_group is not None:
             self._check_with_process_group()
-        stays_replicated = self.facts.replicated and not options.is_exact_stage
-        if self.inner and self.facts.workers > 1 and not stays_replicated:
+        if self.inner and self.facts.workers > 1 and not self.facts.replicated:
             self.inner.require_local()
         self.sum_over_shards = None
         if len(mesh.peer_groups) > 1 and self.facts.takes_tokens:
@@ -217,8 +213,6 @@ class Plan:
         parameters = self.parameters
         if not (parameters.is_copy and parameters.are_dense):
             return None
-        if self._options.is_exact_stage:
-            return InPlaceParameters
         if facts.has_outer_step or (facts.algorithm == "gossip" and not facts.compresses):
             return InPlaceParameters
         dtype, *others = parameters.sizes_by_type()
@@ -251,19 +245,9 @@ class Plan:
                 '"F32"'
             )
 
-    @property
-    def begins_exact(self) -> bool:
-        """Whether this is method="auto" in one job, and the script leaves the workers to it."""
-        options = self._options
-        is_one_job = options.site is None and options.process_group is None
-        tunes_recipe = options.in_backward or options.lanes is not None
-        is_supported = torch.__version__ >= "2.7" and dist.get_backend() != "mpi"
-        is_open = is_one_job and not (options.names_workers or tunes_recipe)
-        return self.asked.may_begin_exact and self.has_inner and is_open and is_supported
-
     def _check_stages(self) -> None:
         options = self._options
-        if self.begins_exact or not self.asked.is_auto:
+        if not self.asked.is_auto or (self.has_inner and _auto_request.begins_as_ddp(options)):
             return
         if self.asked.recorded_stages is not None:
             raise ConfigError(
@@ -316,10 +300,7 @@ class Plan:
 
     def _needs_g(self) -> bool:
         """Returns False where only the torch optimizer reads the gradients."""
-        options = self._options
-        if options.is_exact_stage:
-            return False
-        if self.inner is None or options.in_backward:
+        if self.inner is None or self._options.in_backward:
             return True
         # A script may clip sparse gradients, which g has made dense by then.
         is_sparse = any(vars(one).get("sparse") is True for one in self.parameters.model.modules())

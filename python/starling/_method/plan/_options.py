@@ -32,9 +32,8 @@ class Options:
     is_module: bool = False  # A DataParallel reports forward passes, and the model holds weights.
     gradients_only: bool = False  # The script's optimizers step by themselves, as with DDP.
     names_workers: bool = False  # The script has given group=, if only "process".
-    # These two mark the trainings of method="auto" in one job, whose gradients Replicas averages.
-    is_exact_stage: bool = False
-    is_node_stage: bool = False
+    replicas: "ProcessGroup | None" = None  # `group`, if a DDP of Starling's own runs over it
+    takes_over: bool = False  # from all-reduce, which has made room for the outer step on a GPU
     # What else the sites must agree on.
     terms: Agreement = dataclasses.field(default_factory=dict)
     framework_report: FrameworkReport = FrameworkReport()

@@ -1,6 +1,7 @@
-"""The stages through which method="auto" passes in one job, and their form in a history."""
+"""The stages through which method="auto" passes in one job, and their stored forms."""
 
 import enum
+import json
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
@@ -75,3 +76,16 @@ def stages_in(choices: Sequence[Any]) -> list[Stage]:
         else:
             stages.append(Stage(step, Method.BFLOAT16 if "precision" in choice else Method.EXACT))
     return stages
+
+
+def to_text(stages: Sequence[Stage]) -> str:
+    """Returns the form that a checkpoint holds: a list whose first entry has the stages."""
+    return json.dumps([[[one.at_step, one.method.value, one.offloads] for one in stages]])
+
+
+def from_text(text: str) -> list[Stage]:
+    try:
+        first, *others = json.loads(text)[0]
+        return [Stage(int(at), Method(name), bool(flag)) for at, name, flag in (first, *others)]
+    except (TypeError, ValueError, LookupError, OverflowError) as error:
+        raise ConfigError(f'the state of method="auto" is damaged: {error}') from error

@@ -1,0 +1,20 @@
+"""What method="auto" measures of a step while it is all-reduce."""
+
+from typing import NamedTuple
+
+
+class StepTimes(NamedTuple):
+    """One process's times of one step."""
+
+    number: float = 0  # from 1 on, and 0 if there is no step to report
+    period_ms: float = 0  # since the step before
+    wait_ms: float = 0  # between sending the last bucket and the mean
+    overlap_ms: float = 0  # between the first bucket and the last
+    reductions: float = 0
+    # On a CPU, the script would not need these two parts of the period either.
+    work_ms: float = 0  # to send the buckets
+    overhead_ms: float = 0  # the rest of Starling's code
+
+    @property
+    def alone_ms(self) -> float:
+        return self.period_ms - self.wait_ms - self.work_ms - self.overhead_ms

@@ -1,0 +1,131 @@
+"""The communication hook of method="auto", which averages a bucket and times the wait."""
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+import torch
+import torch.distributed as dist
+
+from starling._base.gpu._instants import Instant
+from starling._comm._communicator import Call
+from starling._comm._process_group_communicator import ProcessGroupCommunicator
+from starling._ddp._wait_meter import WaitMeter
+from starling._method.engine._session import Session
+from starling._model._hooks import not_compiled
+
+
+class _InFlight(NamedTuple):
+    """The all-reduce of a bucket."""
+
+    gradients: torch.Tensor
+    sent: torch.Tensor
+    handle: int
+    mean: "torch.futures.Future[torch.Tensor]"
+
+
+class GradientHook:
+    """The state of `average`. It sends through Starling's communicator, which names a dead peer.
+
+    All collectives come from the thread of the backward pass, in the order of the buckets. That
+    thread waits for all of them in the last bucket, where DDP would wait next anyway.
+    """
+
+    def __init__(self, comm: ProcessGroupCommunicator, session: Session) -> None:
+        """A failure ends `session`. That is a weak proxy, as the collector cannot see into DDP."""
+        self.comm = comm
+        self.processes = comm.progress.mesh.workers
+        self.passes = 0  # the backward passes that it has averaged
+        self.bytes_sent = 0
+        self.means: list[torch.Tensor] = []  # DDP's buckets, as the last pass has left them
+        self._session = session
+        self._sends_bfloat16 = False
+        self._meter: WaitMeter | None = None
+        self._before_pass: Callable[[], None] | None = None
+        self._of_active: bool | None = None  # who counts in the mean, inside join()
+        self._is_finished = False
+        self.are_all_active = True  # in the last pass
+        self._divisor = self.processes
+        self._in_flight: list[_InFlight] = []
+        self._first_bucket: Instant = 0.0
+
+    def set_stage(self, sends_bfloat16: bool, meter: WaitMeter | None) -> None:
+        self._sends_bfloat16 = sends_bfloat16
+        self._meter = meter
+
+    def call_before_passes(self, callback: Callable[[], None] | None) -> None:
+        """All processes call `callback` together, so it may communicate."""
+        self._before_pass = callback
+
+    def set_join(self, of_active: bool | None) -> None:
+        self._of_active = of_active
+        self._divisor = self.processes
+
+    def set_finished(self, is_finished: bool) -> None:
+        """Inside join(), DDP calls the hook of a process without batches with zeros."""
+        self._is_finished = is_finished
+        self.are_all_active = not is_finished
+
+    @property
+    def is_in_pass(self) -> bool:
+        return bool(self._in_flight)
+
+    def _begin_pass(self) -> None:
+        if self._before_pass is not None:
+            self._before_pass()
+        if self._of_active is not None:
+            rows = self.comm.checked_barrier(Call.JOIN, not self._is_finished)
+            active = sum(is_active for (is_active,) in rows)
+            self.are_all_active = active == self.processes
+            self._divisor = active if self._of_active else self.processes
+
+    @not_compiled
+    def average(self, bucket: dist.GradBucket) -> torch.futures.Future[torch.Tensor]:
+        try:
+            if self._meter is not None:
+                return self._timed_average(bucket, self._meter)
+            mean = self._send(bucket)
+            if bucket.is_last():
+                self._receive()
+            return mean
+        except BaseException:
+            with self._session.abort_on_error():  # The others must hear of it at once.
+                self.comm.abort()
+                raise
+
+    def _timed_average(
+        self, bucket: dist.GradBucket, meter: WaitMeter
+    ) -> "torch.futures.Future[torch.Tensor]":
+        with meter.sending():
+            mean = self._send(bucket)
+        if bucket.index() == 0:
+            self._first_bucket = meter.now()
+        if bucket.is_last():
+            with meter.waiting(self._first_bucket):
+                self._receive()
+        return mean
+
+    def _send(self, bucket: dist.GradBucket) -> "torch.futures.Future[torch.Tensor]":
+        if bucket.index() == 0:
+            self._begin_pass()
+        gradients = bucket.buffer()
+        mean: torch.futures.Future[torch.Tensor] = torch.futures.Future()
+        gradients.mul_(1 / self._divisor)  # A division would not give DDP's bits.
+        sent = gradients
+        if self._sends_bfloat16 and gradients.element_size() > 2 and not gradients.is_sparse:
+            sent = gradients.bfloat16()
+        self._in_flight.append(_InFlight(gradients, sent, self.comm.start_step_sum(sent), mean))
+        if not sent.is_sparse:
+            self.bytes_sent += 2 * (self.processes - 1) * sent.nbytes // self.processes
+        return mean
+
+    def _receive(self) -> None:
+        """On a GPU it holds up only the stream, for which the end of the backward pass waits."""
+        in_flight = self._in_flight
+        self._in_flight = []
+        self.comm.wait_for_step([bucket.handle for bucket in in_flight])
+        for gradients, sent, _, mean in in_flight:
+            if sent is not gradients:
+                gradients.copy_(sent)
+            mean.set_result(gradients)
+        self.means = [bucket.gradients for bucket in in_flight]
+        self.passes += 1

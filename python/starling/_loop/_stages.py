@@ -1,0 +1,316 @@
+"""Takes a model under method="auto" from exact all-reduce to the method that its link needs."""
+
+import dataclasses
+import weakref
+from collections.abc import Callable
+from typing import NamedTuple
+
+import torch
+import torch.distributed as dist
+
+from starling._auto._choice import LocalSteps, ModelSize
+from starling._auto._probe import Probe
+from starling._auto._stage_choice import (
+    Findings,
+    StageChooser,
+    StageJob,
+    bucket_mb_between_hosts,
+)
+from starling._auto._stage_report import StageReport
+from starling._base._step_times import StepTimes
+from starling._checkpoints._saved_state import STAGES
+from starling._comm import _node_group
+from starling._comm._communicator import Call
+from starling._comm._process_group_communicator import ProcessGroupCommunicator
+from starling._comm._worker_mesh import WorkerMesh
+from starling._ddp._hook import GradientHook
+from starling._ddp._replicas import Replicas
+from starling._ddp._wait_meter import WaitMeter
+from starling._method.engine._session import Session
+from starling._method.engine._state_placement import StateSize, has_room_on_gpu
+from starling._method.plan._options import Options
+from starling._method.plan._stages import Method, Stage, to_text
+
+_LONGEST_ALL_REDUCE_SECONDS = 20.0  # On a slower link not even the first steps are exact.
+# After the first choice, the processes compare their times at the nearer of these two distances.
+_MS_BETWEEN_REPORTS = 500
+_MOST_STEPS_BETWEEN_REPORTS = 64
+
+
+class Wrapper(NamedTuple):
+    """A model's DDP, and the connections among all processes for which its recipe is planned."""
+
+    replicas: Replicas
+    base: Session
+
+
+class Stages:
+    """The stages so far, and the choice of the next. All processes construct it together.
+
+    The wrappers whose models one optimizer trains share it, as they must change together.
+    """
+
+    def __init__(self, wrapper: Wrapper) -> None:
+        base = wrapper.base
+        asked = base.plan.asked
+        self.wrappers = [wrapper]
+        self.base = base  # of the first wrapper
+        self.hooks: list[GradientHook] = []  # of the wrappers
+        self.entries = [Stage(0, Method.EXACT)]
+        self.stays = True  # with all-reduce in the next step
+        self._device = base.parameters.device
+        self._layout = _node_group.layout_of_job(self._device)
+        self._recorded = asked.recorded_stages
+        self.is_replayed = self._recorded is not None
+        self._keeps_looking = asked.adapts and not self.is_on_one_machine
+        self._run_steps = 0
+        self._meter = WaitMeter(self._device)
+        self.is_measuring = False
+        self._steps_per_report = 1
+        self._unreported_steps = 0
+        self._host_comm: ProcessGroupCommunicator | None = None
+        self._report = StageReport(base.mesh.workers, str(asked.method), base.mesh.is_first)
+        self._chooser = StageChooser(base.mesh.workers, self._report)
+        self._connect_job(wrapper)
+        size = sum(parameter.nbytes for parameter in self._trained())
+        self._is_link_very_slow = (
+            self._recorded is None
+            and not self.is_on_one_machine
+            and Probe(base.comm, self._device).is_slower_than(_LONGEST_ALL_REDUCE_SECONDS, size)
+        )
+        self.restore(self.entries, step=0)
+
+    @property
+    def current(self) -> Stage:
+        return self.entries[-1]
+
+    @property
+    def is_on_one_machine(self) -> bool:
+        return self._layout.machines == 1
+
+    @property
+    def node_of_rank(self) -> list[int]:
+        return self._layout.node_of_rank
+
+    def _trained(self) -> list[torch.Tensor]:
+        found = [one for wrapper in self.wrappers for one in wrapper.replicas.parameters]
+        return [parameter for parameter in found if parameter.requires_grad]
+
+    def _connect_job(self, wrapper: Wrapper) -> None:
+        replicas, base = wrapper
+        assert isinstance(base.comm, ProcessGroupCommunicator)
+        tuned = {}
+        is_named = "bucket_cap_mb_list" in replicas.options
+        if (named_mb := base.plan.asked.bucket_mb) is not None:
+            tuned["bucket_cap_mb"] = named_mb
+        elif not (is_named or self.is_on_one_machine or base.comm.orders_streams):
+            size = sum(parameter.nbytes for parameter in self._trained())
+            tuned["bucket_cap_mb"] = bucket_mb_between_hosts(size)
+        hook = GradientHook(base.comm, weakref.proxy(base))
+        replicas.connect(dist.group.WORLD, hook, tuned)
+
+    def share(self, other: "Stages") -> None:
+        """Takes over the wrappers of `other`."""
+        other.close()
+        self.wrappers += other.wrappers
+        self._set_hooks()
+
+    def remove(self, replicas: Replicas) -> None:
+        self.wrappers = [wrapper for wrapper in self.wrappers if wrapper.replicas is not replicas]
+        self.base = self.wrappers[0].base
+        self._set_hooks()
+
+    def _set_hooks(self) -> None:
+        method = self.current.method
+        may_choose = self._keeps_looking or not self._chooser.has_chosen
+        has_choice = method.is_all_reduce and self.base.mesh.workers > 1 and not self.is_replayed
+        self.is_measuring = has_choice and may_choose
+        self.restart_meter()
+        self.hooks = [replicas.hook for replicas, _ in self.wrappers if replicas.hook]
+        for hook in self.hooks:
+            hook.set_stage(method is Method.BFLOAT16, self._meter if self.is_measuring else None)
+
+    def restart_meter(self) -> None:
+        self._meter.restart()
+        self._unreported_steps = 0
+
+    def restore(self, entries: list[Stage], step: int) -> None:
+        """Takes a checkpoint's stages, or those of the history up to `step`."""
+        if self._recorded and entries[-1].method is not Method.PROCESSES:
+            entries = [one for one in self._recorded if one.at_step <= step] or entries
+        self.entries = list(entries)
+        self.stays = self.current.method.is_all_reduce and not self._is_link_very_slow
+        self._set_hooks()
+
+    def _begin(self, method: Method, step: int) -> None:
+        offloads = method is Method.NODES and self._must_offload()
+        earlier = [one for one in self.entries if one.at_step < step]
+        self.restore([*earlier, Stage(step, method, offloads)], step)
+
+    def set_run_steps(self, steps: int) -> None:
+        self._run_steps = steps
+
+    @property
+    def may_skip_all_reduce(self) -> bool:
+        return self._is_link_very_slow and self.current.method.is_all_reduce
+
+    def skip_all_reduce(self, step: int, find_obstacle: Callable[[], str]) -> None:
+        """Spares a very slow link the first stage. It is a collective call."""
+        self._is_link_very_slow = False
+        if obstacle := find_obstacle():
+            self._report.tell_obstacle(obstacle)
+            self.stays = True
+        else:
+            self._report.tell_slow_link(_LONGEST_ALL_REDUCE_SECONDS)
+            self._begin(Method.NODES, step)
+
+    def replay(self, steps: int) -> None:
+        if self._recorded and any(
+            self.current.at_step < one.at_step <= steps for one in self._recorded
+        ):
+            self.restore(self.entries, steps)
+
+    def measure(self, steps: int, find_obstacle: Callable[[], str]) -> None:
+        """Follows a step that all processes have made, after which the run has made `steps`."""
+        self._meter.end_step()
+        self._unreported_steps += 1
+        if self._unreported_steps < self._steps_per_report:
+            return
+        for times in self._gather_times():
+            if (waits := self._chooser.add(times)) is None:
+                continue
+            running = self.current.method
+            job = self._describe_job()
+
+            def probe(size: float, ms: float, job: StageJob = job) -> Findings:
+                return self._probe(size, ms, len(job.bucket_bytes), find_obstacle())
+
+            method = self._chooser.judge(waits, job, running, steps, probe)
+            if self._chooser.has_chosen:
+                steps_in_time = int(_MS_BETWEEN_REPORTS / (waits.compute_ms + waits.wait_ms))
+                self._steps_per_report = min(max(steps_in_time, 1), _MOST_STEPS_BETWEEN_REPORTS)
+            if method is not running:
+                self._begin(method, steps)
+                return
+            if self._chooser.has_chosen and not self._keeps_looking:
+                self._set_hooks()
+                return
+
+    def _gather_times(self) -> list[list[StepTimes]]:
+        """Returns the times by step and process. They travel between the hosts, past the GPUs."""
+        own = [self._meter.take_oldest() for _ in range(self._unreported_steps)]
+        self._unreported_steps = 0
+        comm = self.base.comm
+        assert isinstance(comm, ProcessGroupCommunicator)
+        if comm.orders_streams:
+            comm = self._host_comm = self._host_comm or self._connect(None, torch.device("cpu"))
+        with comm.progress.calling("step()"):
+            table = comm.gather(torch.tensor(own, dtype=torch.float64, device="cpu").view(-1))
+        by_step = table.view(len(table), len(own), -1).transpose(0, 1).tolist()
+        return [[StepTimes(*times) for times in of_step] for of_step in by_step]
+
+    def _connect(
+        self, among: "dist.ProcessGroup | None", sends_from: torch.device
+    ) -> ProcessGroupCommunicator:
+        mesh = WorkerMesh(None, self._device, among, are_replicas=among is not None)
+        timeout = self.base.facts.timeout
+        return ProcessGroupCommunicator(mesh, (), sends_from, timeout, False, in_pieces=False)
+
+    def _node_group(self) -> "dist.ProcessGroup | None":
+        """Returns None if each node has one process."""
+        has_replicas = len(self._layout.parts[0]) > 1
+        return _node_group.group_of_node(self._device) if has_replicas else None
+
+    def _probe(self, size: float, ms: float, buckets: int, obstacle: str) -> Findings:
+        probe = Probe(self.base.comm, self._device)
+        group = self._node_group()
+        node = None if group is None else self._connect(group, self._device)
+        shares = probe.time_shares(node, size, ms)
+        if node is not None:
+            node.close(wait=True)
+        return Findings(shares, probe.link_ms(size, buckets), obstacle)
+
+    def _describe_job(self) -> StageJob:
+        buckets = [one for hook in self.hooks for one in hook.means if not one.is_sparse]
+        count = max(1, sum(bucket.numel() for bucket in buckets))
+        bucket_bytes = [bucket.nbytes for bucket in buckets] or [4]
+        planned_count = sum(parameter.numel() for parameter in self.base.parameters.params)
+        model = ModelSize(
+            parameters=count,
+            item_bytes=sum(bucket_bytes) / count,
+            message_mb=self.base.facts.message_bytes * count / planned_count / 1e6,
+            on_gpu=self._device.type != "cpu",
+        )
+        return StageJob(
+            node=self.node_of_rank,
+            is_on_one_machine=self.is_on_one_machine,
+            model=model,
+            recipe=LocalSteps.of(self.base.facts),
+            bucket_bytes=bucket_bytes,
+            run_steps=self._run_steps,
+        )
+
+    def _must_offload(self) -> bool:
+        """A job that fits its GPUs under all-reduce must not run out of memory at the change."""
+        if self.base.options.offload is not None or self._device.type != "cuda":
+            return False
+        processes = self.node_of_rank.count(0)
+        params = self._trained()
+        item_size = max(4, params[0].element_size())
+        size = StateSize(
+            elements=-(-sum(parameter.numel() for parameter in params) // processes),
+            item_size=item_size,
+            is_narrow=self.base.facts.has_bfloat16_state and item_size == 4,
+            has_lanes=processes > 1,
+        )
+        rows = self.base.comm.checked_barrier(Call.PROBE, has_room_on_gpu(size, self._device))
+        return not all(has_room for (has_room,) in rows)
+
+    def connect_workers(self) -> None:
+        """Puts a DDP over each worker in the place of that over the job, in a collective call."""
+        self.close()
+        self.hooks = []  # They hold the old buckets.
+        group = self._node_group() if self.current.method is Method.NODES else None
+        for replicas, base in self.wrappers:
+            hook = None
+            if group is not None:
+                hook = GradientHook(self._connect(group, self._device), weakref.proxy(base))
+            named_mb = base.plan.asked.bucket_mb
+            replicas.connect(group, hook, None if named_mb is None else {"bucket_cap_mb": named_mb})
+
+    def options_of_recipe(self, options: Options) -> Options:
+        """Returns those of the trainings that make the local steps."""
+        if self.current.method is Method.PROCESSES:
+            return options
+        group = self._node_group()
+        offload = True if self.current.offloads else options.offload
+        return dataclasses.replace(
+            options, group=group, replicas=group, offload=offload, takes_over=True
+        )
+
+    def record_at(self, step: int) -> dict[str, str]:
+        """Returns what a training of the recipe saves of the stages."""
+        if self.current.method is Method.PROCESSES:
+            return {}
+        if step < self.current.at_step:  # It has loaded a checkpoint from before the change.
+            earlier = [one for one in self.entries if one.at_step < step]
+            self.entries = [*earlier, Stage(step, self.current.method, self.current.offloads)]
+        return {STAGES: to_text(self.entries)}
+
+    def history(self, of_recipe: list[dict[str, object]] | None) -> list[dict[str, object]]:
+        """Puts the stages before the recipe's choices, if it has begun to make any."""
+        choices = [stage.as_choice() for stage in self.entries if stage.method.is_all_reduce]
+        if self.current.method.is_all_reduce:
+            return choices
+        steps = self.base.facts.every_steps
+        first = {"at_step": 0, "every_steps": steps, "delay": steps, "trained_steps": []}
+        recipe = str(self.base.plan.asked.method)
+        return choices + self.current.with_choices(of_recipe or [{**first, "recipe": recipe}])
+
+    def close(self) -> None:
+        self.is_measuring = False
+        self._meter.restart()
+        if self._host_comm is not None:
+            self._host_comm.abandon()  # The others may close much later.
+            self._host_comm.close(wait=True)
+            self._host_comm = None
