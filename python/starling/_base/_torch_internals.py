@@ -101,7 +101,7 @@ _NEEDS = [
     ("torch.nn:Module", "_state_dict_hooks _register_state_dict_hook", _FAILS),
     (_DDP, "_active_ddp_module", "DDP around starling.Optimizer's model is not refused"),
     (_DDP, "_inside_ddp_forward _pre_forward _post_forward _check_reducer_finalized", _FAILS),
-    (f"{_DDP}._pre_forward", "_join_config", "join() will fail"),
+    (f"{_DDP}._pre_forward", "_join_config _sync_buffers", _FAILS),
     ("torch.distributed.algorithms.join:Join.__init__", "_join_hooks", "join() will fail"),
     (f"{_DDP}.__init__", "bucket_bytes_cap", "a compiled model may fail"),
     (f"{_DDP}.__init__", IGNORED_BY_DDP, "tensors that DDP ignores may be synchronized"),
@@ -418,6 +418,10 @@ def before_ddp_forward(ddp: DistributedDataParallel) -> None:
 
 def after_ddp_forward(ddp: DistributedDataParallel, output: object) -> object:
     return ddp._post_forward(output)
+
+
+def broadcast_buffers(ddp: DistributedDataParallel) -> None:
+    ddp._sync_buffers()
 
 
 def compiles_reducer(ddp: DistributedDataParallel) -> bool:

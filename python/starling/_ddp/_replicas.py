@@ -231,19 +231,8 @@ class Replicas:
         handles = [_torch_internals.before_forward(root, before) for root in roots]
         return handles + [_torch_internals.after_forward(root, after) for root in roots]
 
-    @contextlib.contextmanager
-    def with_equal_buffers(self) -> Iterator[None]:
-        """As `note_equal_buffers`, but only inside."""
-        ddp = self.ddp
-        syncs_buffers = ddp is not None and ddp.require_forward_param_sync
-        self.note_equal_buffers()
-        try:
-            yield
-        finally:
-            if ddp is not None:
-                ddp.require_forward_param_sync = syncs_buffers
-
-    def note_equal_buffers(self) -> None:
-        """Spares the next forward pass its broadcast, so that one process may evaluate alone."""
-        if self.ddp is not None:
+    def share_buffers(self) -> None:
+        """Makes the next forward pass's broadcast now, after which a process may evaluate alone."""
+        if self.ddp is not None and self.broadcasts_buffers:
+            _torch_internals.broadcast_buffers(self.ddp)
             self.ddp.require_forward_param_sync = False

@@ -234,6 +234,9 @@ class SynchronousTraining:
             for inner in inner_optimizers(optimizer) or [optimizer]
             if watched.record_hooks.has_local_steps_loaded
         }
+        if not loaded:
+            for replicas, _ in self.stages.wrappers:
+                replicas.share_buffers()
         records: dict[torch.optim.Optimizer, dict[str, Any]] = {}
         for optimizer in self._in_common_order():
             bytes_sent = 0 if records else self.bytes_sent
@@ -430,34 +433,30 @@ class SynchronousTraining:
         if not self._is_average:
             self._check_weights()
 
-    def _equalize_buffers(self, syncs: list[BufferSync]) -> None:
-        self._check_weights()
-        for (replicas, base), buffers in zip(self.stages.wrappers, syncs, strict=True):
-            with base.abort_on_error():
-                if base.options.broadcast_buffers and buffers:
-                    buffers.broadcast(base.comm, 0)
-                else:
-                    buffers.average(base.comm)
-            replicas.note_equal_buffers()
-
-    def _buffer_syncs(self) -> list[BufferSync]:
+    def _equalize_buffers(self) -> list[tuple[torch.Tensor, torch.Tensor]]:
+        """Returns the buffers that DDP leaves to each process, with their earlier values."""
         self.stages.base.check_usable()
-        return [BufferSync(model, self.stages.base.parameters.device) for model in self._models()]
+        for replicas, _ in self.stages.wrappers:
+            replicas.share_buffers()
+        self._check_weights()
+        own = []
+        for replicas, base in self.stages.wrappers:
+            if not base.options.broadcast_buffers:
+                buffers = BufferSync(replicas.module, base.parameters.device)
+                own += [(buffer, buffer.clone()) for buffer in buffers.averaged_buffers()]
+                with base.abort_on_error():
+                    buffers.average(base.comm)
+        return own
 
     def average(self) -> None:
         if not (self._is_average or self.is_inside_averaged):
-            self._equalize_buffers(self._buffer_syncs())
+            self._equalize_buffers()
         self._is_average = True
 
     @contextlib.contextmanager
     def averaged(self) -> Iterator[None]:
-        own: list[tuple[torch.Tensor, torch.Tensor]] = []
         was_inside = self.is_inside_averaged
-        if not (self._is_average or was_inside):
-            syncs = self._buffer_syncs()
-            if not self._options.broadcast_buffers:  # Otherwise DDP would overwrite them next.
-                own = [(one, one.clone()) for sync in syncs for one in sync.averaged_buffers()]
-            self._equalize_buffers(syncs)
+        own = [] if self._is_average or was_inside else self._equalize_buffers()
         self.is_inside_averaged = True
         try:
             yield

@@ -119,6 +119,7 @@ class Training:
         self._collective_check: ScriptCollectiveCheck | None = None
         self._on_close: list[Callable[[], None]] = []
         self._after_step: list[Callable[[], None]] = []
+        self._before_average: list[Callable[[], None]] = []
         self._unsynced_check = _checks.UnsyncedParameterCheck(session.model, synchronized)
         if session.mesh.is_first:
             _warn_of_replaced_optimizer(session)
@@ -142,8 +143,14 @@ class Training:
     def on_close(self, callback: Callable[[], None]) -> None:
         self._on_close.append(callback)
 
-    def after_each_step(self, callback: Callable[[], None]) -> None:
-        self._after_step.append(callback)
+    def watch(self, after_step: Callable[[], None], before_average: Callable[[], None]) -> None:
+        self._after_step.append(after_step)
+        self._before_average.append(before_average)
+
+    def _prepare_average(self) -> None:
+        self._complete_step()
+        for callback in self._before_average:
+            callback()
 
     def start_from_mean(self) -> None:
         """Averages the optimizer's parameters, which the script may have changed since wrapping."""
@@ -281,6 +288,8 @@ class Training:
         self._is_in_last_iteration = is_last
 
     def end_with_average(self) -> None:
+        for callback in self._before_average:
+            callback()
         with torch.no_grad():
             self.averager.end_with_average()
         if self._drift_check and self.averager.has_ended_with_average:
@@ -321,7 +330,7 @@ class Training:
             self._drift_check.after_stop()
 
     def average(self, exact: bool = False) -> None:
-        self._complete_step()
+        self._prepare_average()
         self.averager.average(accepts_few_bits=not exact)
         if not self._is_in_mid_loop():
             self.stepper.rejections.at_end()
@@ -333,7 +342,7 @@ class Training:
         return iteration is not None and not iteration.is_last
 
     def averaged(self, exact: bool | None) -> contextlib.AbstractContextManager[None]:
-        self._complete_step()
+        self._prepare_average()
         asked = self.session.plan.asked
         request = AverageRequest(accepts_outer_model=not exact)
         if exact is None:
@@ -349,7 +358,7 @@ class Training:
         self, evaluates: bool, is_final: bool | None, asks_once: bool
     ) -> contextlib.AbstractContextManager[None]:
         """As that of TrainingHandle."""
-        self._complete_step()
+        self._prepare_average()
         is_in_mid_run = self._is_in_mid_loop() if is_final is None else not is_final
         request = AverageRequest(
             accepts_outer_model=self.session.plan.asked.is_auto and is_in_mid_run,

@@ -316,7 +316,7 @@ class Trainings:
         if self._has_run_forward:
             training.mode.note_forward()
         if self.replicas is not None and self.replicas.hook is not None:
-            training.after_each_step(self.replicas.check_after_step)
+            training.watch(self.replicas.check_after_step, self.replicas.share_buffers)
         checksums = self._checkpoint_checksums
         self._checkpoint_checksums = None
         if checksums and checksums == [*map(checksum, self.model.parameters())]:
@@ -534,8 +534,6 @@ class Trainings:
             training.average(exact)
         if self.synchronous is not None:
             self.synchronous.average()
-        elif self.replicas is not None:
-            self.replicas.note_equal_buffers()
 
     @contextlib.contextmanager
     def averaged(
@@ -546,8 +544,6 @@ class Trainings:
                 stack.enter_context(of(training))
             if self.synchronous is not None:
                 stack.enter_context(self.synchronous.averaged())
-            elif self.replicas is not None:
-                stack.enter_context(self.replicas.with_equal_buffers())
             yield
 
     # What frameworks set.

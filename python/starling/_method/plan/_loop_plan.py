@@ -145,7 +145,8 @@ class Plan:
             may_defer=not options.in_backward,
             saves_gpu_memory=saves_memory,
             narrow_vectors=False,
-            rehearse=mesh.is_first,
+            # Under method="auto" the recipe may never run, and is planned again before it does.
+            rehearse=mesh.is_first and not (options.gradients_only and self.asked.is_auto),
             inner_is_sgd=optimizer is not None and all(map(is_sgd, optimizers_in(optimizer))),
             # Few 16-bit weights move in a step, and a message needs many exchanges to carry that.
             keeps_all_errors=parameters.has_half and self.asked.leaves_memory_to_recipe,
