@@ -125,12 +125,13 @@ class BehaviourTest(unittest.TestCase):
     def test_our_hooks_come_first_and_stay_out_of_copies(self):
         model, calls = nn.Linear(1, 1), []
         model.register_forward_pre_hook(lambda *_: calls.append("script"))
+        internals.after_forward(model, lambda *_: calls.append("after"))
         for name in "forward", "save", "load":
             getattr(internals, f"before_{name}")(model, lambda *_, name=name: calls.append(name))
         for one in model, copy.deepcopy(model):
             one(torch.zeros(1))
             one.load_state_dict(one.state_dict())
-        self.assertEqual(calls, ["forward", "script", "save", "load", "script"])
+        self.assertEqual(calls, ["forward", "script", "after", "save", "load", "script"])
 
     @on(1)  # A process that has run a backward pass cannot fork.
     def test_the_end_of_a_backward_pass_knows_whether_it_is_nested(self):
@@ -152,6 +153,11 @@ class BehaviourTest(unittest.TestCase):
         weight, scaler = nn.Parameter(torch.ones(1)), torch.amp.GradScaler("cpu", init_scale=8)
         scaler.scale(weight.sum() * torch.inf).backward()
         self.assertEqual(scaler.step(Recording([weight], {})), [8, 1])
+
+    def test_only_an_initialized_optimizer_takes_hooks(self):
+        optimizer = torch.optim.SGD(nn.Linear(1, 1).parameters())
+        self.assertTrue(internals.takes_hooks(optimizer))
+        self.assertFalse(internals.takes_hooks(object.__new__(torch.optim.SGD)))
 
     def test_a_pre_hook_can_end_a_step(self):
         weight = nn.Parameter(torch.ones(1))
@@ -175,6 +181,54 @@ class BehaviourTest(unittest.TestCase):
         self.assertEqual((seen, model[0].bias[0].item()), ([ddp, None], dist.get_rank()))
         moved = internals.moved_as_by_ddp((x,), {"y": [x]}, x.device)
         self.assertEqual((moved[0][0].shape, moved[1]["y"][0].shape), (x.shape, x.shape))
+
+    @on(2)
+    def test_ddp_runs_around_a_call_of_its_module_and_tells_of_an_unfinished_pass(self):
+        def backward(module):
+            internals.before_ddp_forward(ddp)
+            x = torch.full([1, 1], float(dist.get_rank()))
+            internals.after_ddp_forward(ddp, module(x)).sum().backward()
+
+        model = nn.Sequential(nn.Linear(1, 1), nn.Linear(1, 1))
+        ddp = DistributedDataParallel(model)
+        backward(model)
+        internals.check_reduction_has_ended(ddp)
+        self.assertEqual(model[0].weight.grad.item(), model[1].weight.item() / 2)
+        backward(model[0])
+        with self.assertRaisesRegex(RuntimeError, "find_unused_parameters"):
+            internals.check_reduction_has_ended(ddp)
+
+    @on(1)
+    def test_ddp_tells_whether_its_reducer_is_compiled(self):
+        self.assertFalse(internals.compiles_reducer(DistributedDataParallel(net())))
+        with torch._dynamo.config.patch(optimize_ddp="python_reducer"):
+            self.assertTrue(internals.compiles_reducer(DistributedDataParallel(net())))
+
+    @on(1)
+    def test_a_join_takes_another_hook_and_can_be_left(self):
+        ddp, hook = DistributedDataParallel(net()), mock.Mock()
+        self.assertFalse(internals.is_in_join(ddp))
+        join = ddp.join()
+        internals.replace_join_hook(join, hook)
+        with join:
+            self.assertTrue(internals.is_in_join(ddp))
+        hook.post_hook.assert_called_once_with(True)
+        internals.leave_join(ddp)
+        self.assertFalse(internals.is_in_join(ddp))
+
+    @on(2)
+    def test_a_thread_is_seen_in_ddps_broadcast(self):
+        def watch():
+            while internals.call_of_thread(script) != ("broadcast", dist.group.WORLD):
+                time.sleep(0.01)
+            internals.default_store().set("seen", "")
+
+        ddp, script = DistributedDataParallel(nn.BatchNorm1d(1)), threading.get_ident()
+        if dist.get_rank() == 1:
+            threading.Thread(target=watch, daemon=True).start()
+        else:
+            internals.default_store().wait(["seen"])
+        ddp(torch.zeros(2, 1))
 
     @on(2)
     def test_process_groups(self):

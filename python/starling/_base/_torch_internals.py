@@ -48,6 +48,8 @@ _CHECKPOINT = "torch.distributed.checkpoint"
 _JOIN_PLANS = "create_default_global_save_plan"
 _COLLECT_STATES = "_stateful_to_state_dict"
 _DDP = "torch.nn.parallel.distributed:DistributedDataParallel"
+# These call into C++, which sends the order of the buckets and the buffers.
+_BROADCASTS_OF_DDP = "_pre_forward _distributed_broadcast_coalesced"
 _ACTIVATION_WRAPPER = (
     "torch.distributed.algorithms._checkpoint.checkpoint_wrapper:ActivationWrapper"
 )
@@ -102,6 +104,7 @@ _NEEDS = [
     (_DDP, "_active_ddp_module", "DDP around starling.Optimizer's model is not refused"),
     (_DDP, "_inside_ddp_forward _pre_forward _post_forward _check_reducer_finalized", _FAILS),
     (f"{_DDP}._pre_forward", "_join_config _sync_buffers", _FAILS),
+    (_DDP, _BROADCASTS_OF_DDP, "processes that are out of step may wait for the timeout"),
     ("torch.distributed.algorithms.join:Join.__init__", "_join_hooks", "join() will fail"),
     (f"{_DDP}.__init__", "bucket_bytes_cap", "a compiled model may fail"),
     (f"{_DDP}.__init__", IGNORED_BY_DDP, "tensors that DDP ignores may be synchronized"),
@@ -444,7 +447,7 @@ def replace_join_hook(join: "Join", hook: "JoinHook") -> None:
 
 def leave_join(ddp: DistributedDataParallel) -> None:
     """After torch's Join, each forward pass would stay a collective call."""
-    ddp._join_config.enable = False
+    ddp._join_config = ddp._join_config._replace(enable=False)
 
 
 def running_ddp() -> DistributedDataParallel | None:
@@ -583,6 +586,9 @@ def without_nccl_watchdog() -> Iterator[None]:
 def call_of_thread(thread: int) -> tuple[str, "dist.ProcessGroup"] | None:
     """Returns the function of torch.distributed in which a thread is, and its process group."""
     frame = sys._current_frames().get(thread)
+    if frame is not None and frame.f_code.co_name in _BROADCASTS_OF_DDP.split():
+        if isinstance(ddp := frame.f_locals.get("self"), DistributedDataParallel):
+            return "broadcast", ddp.process_group
     found = None
     while frame is not None and f"torch{os.sep}distributed" in frame.f_code.co_filename:
         code = frame.f_code

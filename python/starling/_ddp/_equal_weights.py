@@ -37,6 +37,8 @@ def next_check(steps: int) -> int:
 
 def _digest(weights: Sequence[torch.Tensor]) -> int:
     """Hashes a sample of each tensor, since whatever parts the processes moves most weights."""
+    if not weights:  # The script has frozen the model.
+        return 0
     samples = []
     for tensor in weights:
         count = min(tensor.numel(), _SAMPLES_PER_TENSOR)

@@ -145,7 +145,7 @@ class Replicas:
         return self.ddp is not None and _torch_internals.is_in_join(self.ddp)
 
     def check_pass_has_ended(self) -> None:
-        """Raises before an update what DDP would raise only in the next forward pass."""
+        """Raises at a step what DDP would raise only in the next forward pass."""
         assert self.ddp is not None
         try:
             _torch_internals.check_reduction_has_ended(self.ddp)
@@ -161,7 +161,8 @@ class Replicas:
         self._steps += 1
         if self.hook is not None and self._steps >= self._next_check:
             self._next_check = _equal_weights.next_check(self._steps)
-            _equal_weights.check(self.hook.comm, self.shared_parameters())
+            self.check_pass_has_ended()
+            _equal_weights.check(self.hook.comm, self.shared_parameters(), self.hook.passes > 0)
 
     def check_all_skip(self) -> None:
         """A process that skipped a step alone would meet the others' gradients of that step."""

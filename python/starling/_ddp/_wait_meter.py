@@ -70,7 +70,8 @@ class WaitMeter:
         last_bucket = self.now()
         with script_clock.stopped():
             yield
-        self._reductions.append(_Reduction(first_bucket, last_bucket, self.now()))
+        if self._last_end is not None:  # A script that updates by hand never ends a step.
+            self._reductions.append(_Reduction(first_bucket, last_bucket, self.now()))
 
     def end_step(self) -> None:
         end = self.now()

@@ -92,6 +92,11 @@ class Stages:
     def node_of_rank(self) -> list[int]:
         return self._layout.node_of_rank
 
+    @property
+    def runs_hooks(self) -> bool:
+        """Whether all gradients pass through Starling's hook, and not through the script's."""
+        return all(replicas.runs_hook for replicas, _ in self.wrappers)
+
     def _trained(self) -> list[torch.Tensor]:
         found = [one for wrapper in self.wrappers for one in wrapper.replicas.parameters]
         return [parameter for parameter in found if parameter.requires_grad]
@@ -124,7 +129,7 @@ class Stages:
         method = self.current.method
         may_choose = self._keeps_looking or not self._chooser.has_chosen
         has_choice = method.is_all_reduce and self.base.mesh.workers > 1 and not self.is_replayed
-        self.is_measuring = has_choice and may_choose
+        self.is_measuring = has_choice and may_choose and self.runs_hooks
         self.restart_meter()
         self.hooks = [replicas.hook for replicas, _ in self.wrappers if replicas.hook]
         for hook in self.hooks:

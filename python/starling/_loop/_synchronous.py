@@ -355,15 +355,11 @@ class SynchronousTraining:
         if self.stages.is_measuring and passes == self.passes:
             if collectives != _torch_internals.collectives():
                 self._obstacle = f"{type(optimizer).__name__} communicates in its step"
-        if not was_averaged and self._runs_hooks:
+        if not was_averaged and self.stages.runs_hooks:
             self._check_passes_have_ended()
             self._check_weights(were_averaged=False)
         if self._counts_steps(optimizer):
             self.count_step()
-
-    @property
-    def _runs_hooks(self) -> bool:
-        return all(replicas.runs_hook for replicas, _ in self.stages.wrappers)
 
     def begin_loop(self) -> None:
         """A new optimizer for the same parameters begins a new run of steps()."""
@@ -478,6 +474,8 @@ class SynchronousTraining:
 
     @property
     def _are_all_active(self) -> bool:
+        if self.is_in_join and not self.stages.runs_hooks:  # Nobody counts them.
+            return False
         return all(hook.are_all_active for hook in self.stages.hooks)
 
     def after_join(self) -> None:
