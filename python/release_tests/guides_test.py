@@ -33,6 +33,35 @@ def numbers(text):
     return [float(number) for number in re.findall(r"\d+(?:\.\d+)?", text)]
 
 
+REGRESSION = """
+import starling
+import torch
+import torch.distributed as dist
+from torch import nn
+
+dist.init_process_group("gloo")
+torch.manual_seed(dist.get_rank())
+net = nn.Sequential(nn.Linear(16, {width}), nn.ReLU(), nn.Linear({width}, 1))
+{wrapping}
+optimizer = torch.optim.AdamW(model.parameters(), lr=1e-3)
+for _ in range({steps}):
+    x = torch.randn(32, 16)
+    loss = nn.functional.mse_loss(model(x), x[:, :1] * x[:, 1:2])
+    loss.backward()
+    optimizer.step()
+    optimizer.zero_grad()
+print(f"{{loss.item():.3f}}", model.bytes_sent, 4 * sum(p.numel() for p in net.parameters()))
+model.average()
+model.close()
+dist.destroy_process_group()
+"""
+
+
+def train_with(wrapping, *, steps, width):
+    """Returns the last loss, the bytes sent and the bytes of the net that a page's lines wrap."""
+    return numbers(torchrun(REGRESSION.format(wrapping=wrapping, steps=steps, width=width)))
+
+
 class GuidesTest(unittest.TestCase):
     def setUp(self):
         os.environ["CUDA_VISIBLE_DEVICES"] = ""
@@ -107,16 +136,15 @@ class GuidesTest(unittest.TestCase):
         self.assertGreater(accuracy, 0.8)
         self.assertLess(by_diloco, by_gossip / 10)
 
-    def test_the_script_of_diloco(self):
-        step, loss, kilobytes = numbers(torchrun(fenced("local_sgd.md", "python")[0]))[-3:]
+    def test_the_method_of_diloco(self):
+        loss, sent, dense = train_with(fenced("local_sgd.md", "python")[0], steps=900, width=64)
         self.assertLess(loss, 0.5)  # Predicting 0 has 1.
-        model_bytes = 4 * sum(tensor.numel() for tensor in torch.load("model.pt").values())
-        self.assertEqual(kilobytes * 1e3 // model_bytes, step // 30)  # The rest is padding.
+        self.assertAlmostEqual(sent / dense, 900 / 30, delta=1)  # The rest is padding.
 
-    def test_the_script_of_compression(self):
-        loss, sent, dense = numbers(torchrun(fenced("compression.md", "python")[0]))
+    def test_the_method_of_compression(self):
+        loss, sent, dense = train_with(fenced("compression.md", "python")[0], steps=300, width=256)
         self.assertLess(loss, 0.5)
-        self.assertLess(sent, dense / 8)
+        self.assertLess(sent / 300, dense / 8)
 
     def test_from_ddp_to_diloco(self):
         starling("examples", ".")
