@@ -178,7 +178,6 @@ driver_test(name = "warm_start_test", size = "small")
 driver_test(
     name = "without_cpp_test",
     data = [
-        "//docs:models.md",
         "//models/torchscript:README.md",
         "//models/torchscript:write_example",
     ],

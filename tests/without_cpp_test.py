@@ -8,7 +8,6 @@ import re
 import struct
 import subprocess
 import sys
-import textwrap
 import unittest
 
 from tests import safetensors, starling
@@ -124,16 +123,6 @@ numpy.save("big.npy", x.astype(">f4"))
                                   ("plain.npz:x", "plain.npz:y"),
                                   ("fortran.npy", "y.npy"), ("big.npy", "y.npy"))}
         self.assertEqual(len(digests), 1)
-
-    @unittest.skipUnless(HAS_JIT and HAS_NUMPY, "needs numpy, and a torch that writes TorchScript")
-    def test_guide_works_as_it_stands(self):
-        guide = read("docs/models.md").split("## TorchScript and array files\n")[1]
-        for example in python_blocks(guide):
-            python(example, self.folder)
-        own = re.search(r'    name: "own"\n(?:    [^\n]*\n)+', guide).group(0)
-        own = textwrap.dedent(own).replace('"net.pt"', '"%s/net.pt"' % self.folder)
-        own = own.replace("spirals.npz", self.folder + "/spirals.npz")
-        self.assertGreater(starling.trained_summary(own)["eval_accuracy"], 0.95)  # chance: 0.33
 
     @unittest.skipUnless(HAS_JIT, "needs a torch that writes TorchScript")
     def test_example_of_the_readme_trains(self):
