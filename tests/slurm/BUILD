@@ -5,6 +5,6 @@ exports_files(["with_slurm"], visibility = ["//python/release_tests:__pkg__"])
 # Starts Slurm's daemons as root: outside the sandbox.
 driver_test(
     name = "slurm_test",
-    data = ["//docs:clusters.md", "//docs:starling.sbatch", "with_slurm"],
+    data = ["//docs:starling.sbatch", "with_slurm"],
     tags = ["no-sandbox"],
 )

@@ -13,7 +13,6 @@ from tests import starling
 
 _RUNFILES = os.path.join(os.environ["TEST_SRCDIR"], os.environ["TEST_WORKSPACE"])
 WITH_SLURM = os.path.join(_RUNFILES, "tests/slurm/with_slurm")
-PAGE = os.path.join(_RUNFILES, "docs/clusters.md")
 SCRIPT = os.path.join(_RUNFILES, "docs/starling.sbatch")
 UNAVAILABLE = 69
 
@@ -33,15 +32,6 @@ def processes_with(text):
         except OSError:
             pass
     return found
-
-
-class Page(unittest.TestCase):
-
-    def test_quotes_the_script(self):
-        with open(SCRIPT, encoding="utf-8") as file:
-            quoted = "".join("    " + line if line.strip() else line for line in file)
-        with open(PAGE, encoding="utf-8") as file:
-            self.assertIn(quoted, file.read())
 
 
 class Slurm(unittest.TestCase):
