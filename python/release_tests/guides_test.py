@@ -117,11 +117,10 @@ class GuidesTest(unittest.TestCase):
         self.assertLess(megabytes, 8)  # All-reduce sends 17.6.
         self.assertNotEqual(run(shell, runner, rate, "missing.py").returncode, 0)
 
-    def test_the_speedup_of_the_quickstart(self):
+    def test_the_speedup_of_the_examples(self):
         starling("examples", ".")
-        ((_, script),) = commands("quickstart.md", "python ")
         flags = ["--steps=48", f"--port={site_jobs._free_ports(20)}"]
-        output = subprocess.check_output([sys.executable, script, *flags], text=True)
+        output = subprocess.check_output([sys.executable, "speedup.py", *flags], text=True)
         short, long, together = map(float, re.findall(r"loss (\S+)", output))
         self.assertLess(long, short)
         self.assertLess(together, 4)  # Guessing has ln 256 = 5.5.
