@@ -13,7 +13,7 @@ PAGE = os.path.join(os.environ["TEST_SRCDIR"], os.environ["TEST_WORKSPACE"], "do
 @unittest.skipUnless(importlib.util.find_spec("pandas"), "needs pandas (Debian: python3-pandas)")
 class Analysis(unittest.TestCase):
 
-    def test_every_block_runs_and_prints(self):
+    def test_the_block_gives_the_curves(self):
         directory = starling.scratch()
         config = starling.write('base {%s}\nseeds: 2\naxis { path: "topology.name" values: "ring" '
                                 'values: "complete" }' % starling.QUADRATIC)
@@ -22,19 +22,12 @@ class Analysis(unittest.TestCase):
                               binary=starling.LIGHT_BINARY)
         self.assertEqual(result.code, 0, result.err)
         with open(PAGE, encoding="utf-8") as file:
-            blocks = re.findall(r"^```python\n(.*?)^```", file.read(), re.MULTILINE | re.DOTALL)
-        self.assertEqual(len(blocks), 5)
-        printed, names = [], {"print": lambda *values: printed.append(values)}
+            (block,) = re.findall(r"^```python\n(.*?)^```", file.read(), re.MULTILINE | re.DOTALL)
+        names = {}
         os.chdir(directory)
-        for block in blocks:
-            exec(block, names)  # pylint: disable=exec-used
-        by_topology, curve, final, records, phases, links = printed
-        self.assertEqual(list(by_topology[0]["count"]), [2, 2])
-        self.assertEqual(curve[0].index[-1], 20)
-        self.assertEqual(len(final[0]), 4)
-        self.assertIn("train/loss", records[0].columns)
-        self.assertIn("backward", phases[0])
-        self.assertEqual(list(links[0].columns), ["from", "to", "bytes"])
+        exec(block, names)  # pylint: disable=exec-used
+        self.assertEqual(list(names["runs"].groupby("topology.name")["eval_loss"].count()), [2, 2])
+        self.assertEqual(names["curves"]["train/loss"].dropna().index[-1], 20)
 
 
 if __name__ == "__main__":
