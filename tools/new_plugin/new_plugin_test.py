@@ -1,7 +1,6 @@
-"""What is refused, and that docs/plugins.md shows what is written."""
+"""What is refused, and that docs/plugins.md links to what is written."""
 
 import os
-import textwrap
 import unittest
 
 from tools import update_plugins
@@ -41,7 +40,7 @@ class NewPluginTest(unittest.TestCase):
         self.assertEqual(self.complaint("schedule", "ring"),
                          'the name "ring" is taken by topology/ring/ring.proto; choose another')
 
-    def test_the_example_is_what_is_written_and_the_page_shows_it(self):
+    def test_the_example_is_what_is_written_and_the_page_links_to_it(self):
         docs = os.path.join(new_plugin.STARLING, "docs")
         with open(os.path.join(docs, "plugins.md"), encoding="utf-8") as file:
             page = file.read()
@@ -52,9 +51,7 @@ class NewPluginTest(unittest.TestCase):
         for name, text in files.items():
             with open(os.path.join(example, name), encoding="utf-8") as file:
                 self.assertEqual(file.read(), text, name)
-            shown = name in ("late_gossip.cc", "late_gossip.proto")
-            self.assertIn(textwrap.indent(text, "    ") if shown else "(example/late_gossip/%s)" % name,
-                          page, name + " on docs/plugins.md")
+            self.assertIn("(example/late_gossip/%s)" % name, page, name + " on docs/plugins.md")
 
 
 if __name__ == "__main__":
