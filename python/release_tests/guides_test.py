@@ -80,7 +80,6 @@ class GuidesTest(unittest.TestCase):
             text = (DOCS / f"{guide}.md").read_text()
             named |= set(re.findall(r"[\w.]+\.(?:py|textproto|sbatch|sh)\b", text))
         self.assertIn("train.sbatch", named)
-        named.remove("cluster.textproto")  # profile() writes it.
         self.assertLessEqual(named, set(os.listdir("examples")))
 
     def test_the_scripts_of_the_quickstart(self):
@@ -149,15 +148,17 @@ class GuidesTest(unittest.TestCase):
         starling("examples", ".")
         script = pathlib.Path("train.py").read_text()
         script = patched(script, "-STEPS = 320\n+STEPS = 32")
+        ddp = numbers(torchrun(script))
+        replacement, time_limit, local_steps = fenced("ddp_to_diloco.md", "diff")
+        script = patched(script, replacement)
+        self.assertEqual(numbers(torchrun(script)), ddp)
+
+        script = patched(script, local_steps)
         results = [numbers(torchrun(script))]
-        *methods, time_limit = fenced("ddp_to_diloco.md", "diff")
-        for diff in methods:
-            script = patched(script, diff)
-            results.append(numbers(torchrun(script)))
-        for baseline in fenced("ddp_to_diloco.md", "python")[1].splitlines():
-            diff = f"-{methods[-1].splitlines()[-1][1:]}\n+{baseline}"
+        for baseline in fenced("ddp_to_diloco.md", "python")[0].splitlines():
+            diff = f"-{local_steps.splitlines()[-1][1:]}\n+{baseline}"
             results.append(numbers(torchrun(patched(script, diff))))
-        ddp, allreduce, auto, diloco, sparseloco = results
+        auto, allreduce, diloco, sparseloco = results
         self.assertEqual(allreduce[0], ddp[0])
         self.assertLess(max(loss for loss, *_ in results), 5)  # Guessing has ln 256 = 5.5.
         self.assertAlmostEqual(allreduce[1] / diloco[1], 16, delta=0.2)
@@ -176,21 +177,10 @@ class GuidesTest(unittest.TestCase):
         torchrun(script)
         torch.testing.assert_close(torch.load("model.pt"), undisturbed, rtol=0, atol=0)
 
-    def test_the_guide_to_a_cluster(self):
-        page = "auto_clusters.md"
+    def test_gossip_with_accum_adam(self):
         starling("examples", ".")
         script = patched(pathlib.Path("train.py").read_text(), "-STEPS = 320\n+STEPS = 32")
-        ddp = numbers(torchrun(script))[-1]
-        auto, profile, accum_adam = fenced(page, "diff")
-        script = patched(script, auto)
-        self.assertEqual(numbers(torchrun(script))[-1], ddp)
-
-        script = patched(script, profile)
-        torchrun(script)
-        advise, predict = commands(page, "starling advise|starling predict")
-        self.assertIn('method="auto"', starling(*advise[1:]))
-        self.assertIn("one_peer_exp", starling(*predict[1:]))
-
+        (accum_adam,) = fenced("auto_clusters.md", "diff")
         script = patched(script, accum_adam)
         script = script.replace("params=groups", 'params=groups, set={"workers_per_node": 2}')
         self.assertLess(numbers(torchrun(script, 4))[-1], 5)  # Guessing has ln 256 = 5.5.
