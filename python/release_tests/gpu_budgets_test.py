@@ -2,7 +2,7 @@
 
 Each width is a sixteenth of the real one, and buckets and chunks shrink likewise. So the numbers of
 operations are the real ones, and bytes count in models. All is beyond one GPU with plain AdamW.
-Run this file to print the table of docs/data_parallel_gpus.md.
+Run this file to print the counts.
 """
 
 import unittest
