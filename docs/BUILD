@@ -4,7 +4,6 @@ exports_files(
         "compatibility.md",
         "methods/demuon.py",
         "methods/tracking.py",
-        "models.md",
         "results.md",
         "starling.sbatch",
     ],

@@ -27,7 +27,7 @@ class LateGossip final : public AlgorithmBase {
 
   explicit LateGossip(int64_t start_step) : start_step_(start_step) {}
 
-  // The table in docs/plugins.md says which facts an algorithm must state.
+  // optim/algorithm.h says which facts an algorithm must state.
   AlgorithmFacts facts() const override {
     AlgorithmFacts facts;
     facts.exchange = {Moment::kBucketReady, Moment::kStepEnd};  // starts, and is needed
