@@ -8,9 +8,10 @@ from unittest import mock
 import gpus
 
 # isort: split
+import starling
 import torch
 import torch.distributed as dist
-from apis import APIS, told
+from apis import APIS
 from fake_times import pretend, pretend_waits
 from full_gpus import save_alone_beside_full_caches
 from staged_jobs import (
@@ -51,26 +52,17 @@ class AllReduceTest(unittest.TestCase):
         self.assertLessEqual(waits[1], waits[0])
 
     @on(2)
-    def test_a_batch_that_is_not_finite_stays_out_of_the_weights(self):
+    def test_a_gradient_that_is_not_finite_reaches_every_script(self):
         loop = started("DataParallel")
-        with told("mean gradient of a step was not finite"):
-            for step in range(4):
-                (
-                    loss(loop.model, step) * (math.nan if step == dist.get_rank() == 1 else 1)
-                ).backward()
-                loop.optimizer.step()
-                loop.optimizer.zero_grad()
-        self.assertTrue(all(one.isfinite().all() for one in loop.model.parameters()))
+        (loss(loop.model, 0) * (math.nan if dist.get_rank() == 1 else 1)).backward()
+        self.assertTrue(all(one.grad.isnan().all() for one in loop.model.parameters()))
 
     @on(2)
-    def test_unequal_passes_keep_the_models_equal(self):
+    def test_rates_that_differ_are_an_error(self):
         loop = started("DataParallel")
-        for step in range(4):
-            for part in range(1 + (step + dist.get_rank()) % 2):
-                loss(loop.model, 2 * step + part).backward()
-            loop.optimizer.step()
-            loop.optimizer.zero_grad()
-        self.assertEqual(count_models(loop.model), 1)
+        loop.optimizer.param_groups[0]["lr"] *= 1 + dist.get_rank()
+        with self.assertRaisesRegex(starling.RunError, "the weights differ"):
+            train(*loop[:2], range(2))
 
 
 class ChangeTest(unittest.TestCase):
@@ -80,13 +72,14 @@ class ChangeTest(unittest.TestCase):
     @on(4)
     def test_a_resume_before_at_and_after_it_is_bitwise(self):
         on_nodes_of(2)
+        options = {**replaying(), "find_unused_parameters": True}  # DDP then keeps its buckets.
         for api in APIS:
-            loop = started(api, **replaying())
+            loop = started(api, **options)
             checkpoints = []
             train(*loop[:2], range(STEPS), lambda _: checkpoints.append(saved(loop)))  # noqa: B023
             self.assertEqual(count_models(loop.model), 2)
             for step in CHANGE - 1, CHANGE, CHANGE + 2:
-                resumed = load(started(api, **replaying()), checkpoints[step - 1])
+                resumed = load(started(api, **options), checkpoints[step - 1])
                 assert_same(train(*resumed[:2], range(step, STEPS)), loop.model, 0)
                 resumed.api.close()
 

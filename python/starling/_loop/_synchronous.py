@@ -29,7 +29,7 @@ from starling._loop._stages import Stages
 from starling._method._buffers import BufferSync
 from starling._method.plan._options import Options
 from starling._method.plan._stages import Method, Stage
-from starling._model import _hooks, _optimizer_patch, _optimizer_state
+from starling._model import _cuda_graphs, _hooks, _optimizer_patch, _optimizer_state
 from starling._model._script_time import script_clock
 from starling._model._wrapper_optimizers import inner_optimizers
 from starling._profiling._profile import Profiler
@@ -307,6 +307,9 @@ class SynchronousTraining:
         base = self.stages.base
         if base.has_ended or base.comm.has_aborted:
             base.check_usable()
+        if base.plan.on_gpu and _cuda_graphs.is_capturing(base.parameters.device):
+            if base.mesh.workers > 1:  # Its replays would count no step, and compare no weights.
+                _cuda_graphs.refuse_captured_step()
         base.comm.progress.record_thread()
         # A further optimizer finishes the step after which the change was chosen.
         if not self.is_steady and self._counts_steps(optimizer):

@@ -51,7 +51,7 @@ class TrainingMixin:
         return _step_loop.steps(self._trainings, total, start, share, find_schedulers, idling)
 
     def skip_step(self) -> None:
-        """Takes the place of the optimizers' `step()` where this worker alone leaves it out.
+        """Takes the place of the optimizers' `step()` where this worker leaves it out.
 
         The worker drops its gradients, and still mixes. Processes that average their gradients in
         every step, as under all-reduce, must all skip.
