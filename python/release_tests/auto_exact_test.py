@@ -14,10 +14,20 @@ import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
 from apis import APIS, told
 from fake_times import pretend_waits
-from staged_jobs import count_models, load, printed, recipes_of, saved, started, wide_net
+from staged_jobs import (
+    count_models,
+    load,
+    on_nodes_of,
+    printed,
+    recipes_of,
+    saved,
+    started,
+    wide_net,
+)
+from starling._auto._stage_choice import bucket_mb_between_hosts
+from starling._loop._handle import TrainingHandle
 from torch import nn
 from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
-from torch.utils.checkpoint import checkpoint
 from workers import assert_same, loss, on, run, train
 
 SMALL_BUCKETS = {"bucket_cap_mb": 0.001}
@@ -42,39 +52,6 @@ def accumulate(loop, syncs_each=False, scaler=None):
             loop.optimizer.step()
         loop.optimizer.zero_grad(set_to_none=step != 1)
     return loop.model
-
-
-class Branches(nn.Module):
-    """One layer is never used, and another only by one process in some steps."""
-
-    def __init__(self):
-        super().__init__()
-        self.net = wide_net()
-        self.never = nn.Linear(3, 3)
-        self.rare = nn.Linear(3, 3)
-        self.calls = 0
-
-    def forward(self, x):
-        self.calls += 1
-        y = self.net(x)
-        return self.rare(y) if self.calls % 3 == 0 and dist.get_rank() == 1 else y
-
-
-class SharedInCheckpoints(nn.Module):
-    """Its middle layer gets two gradients in a backward pass, which DDP refuses."""
-
-    def __init__(self):
-        super().__init__()
-        torch.manual_seed(0)
-        self.layers = nn.ModuleList([nn.Linear(5, 30), nn.Linear(30, 30), nn.Linear(30, 3)])
-        self.recomputes = True
-
-    def forward(self, x):
-        first, shared, last = self.layers
-        x = first(x)
-        for _ in range(2):
-            x = checkpoint(shared, x, use_reentrant=True) if self.recomputes else shared(x)
-        return last(x)
 
 
 class BitsTest(unittest.TestCase):
@@ -108,22 +85,13 @@ class BitsTest(unittest.TestCase):
             self.assertEqual(scaler.get_scale(), 2**15)
 
     @on(3)
-    def test_unused_parameters_need_no_option(self):
-        options = {"find_unused_parameters": True, **SMALL_BUCKETS}
-        expected = train(*started("DDP", Branches(), **options)[:2])
-        assert_same(train(*started("DataParallel", Branches(), **options)[:2]), expected, 0)
-        loop = started("DataParallel", Branches(), **SMALL_BUCKETS)
-        assert_same(train(*loop[:2]).module.rare, expected.module.rare, 1e-5)
-        self.assertIsNone(loop.model.module.never.weight.grad)
-        self.assertEqual(count_models(loop.model), 1)
+    def test_starling_optimizer_finds_unused_parameters_if_asked(self):
+        def trained(api):
+            model = wide_net()
+            model[0].unused = nn.Linear(1, 1)
+            return train(*started(api, model, find_unused_parameters=True)[:2])
 
-    @on(2)
-    def test_a_parameter_may_get_two_gradients_in_a_pass(self):
-        plain = SharedInCheckpoints()
-        plain.recomputes = False
-        expected = train(*started("DDP", plain)[:2])
-        found = train(*started("DataParallel", SharedInCheckpoints(), **SMALL_BUCKETS)[:2])
-        assert_same(found, expected, 1e-6)
+        assert_same(trained("Optimizer"), trained("DDP"), 0)
 
     @on(2)
     def test_a_compiled_model_and_two_optimizers(self):
@@ -159,15 +127,60 @@ class BitsTest(unittest.TestCase):
         assert_same(kept, values, 0)
 
 
+class BucketsTest(unittest.TestCase):
+    @on(2)
+    def test_between_machines_they_are_an_eighth_of_the_model_unless_the_script_says(self):
+        def bucket_mb(width, **options):
+            model = starling.DataParallel(nn.Linear(width, 1024, False), method="auto", **options)
+            return TrainingHandle(model).ddp.bucket_bytes_cap / 2**20
+
+        on_nodes_of(1)
+        self.assertEqual(bucket_mb(4096), 2)
+        self.assertEqual(bucket_mb(4), 1)
+        self.assertEqual(bucket_mb(4, bucket_cap_mb=3), 3)
+        self.assertEqual(bucket_mb(4, set={"train.bucket_mb": 5}), 5)
+        self.assertEqual(bucket_mb_between_hosts(2**30), 25)
+
+    @on(2)
+    def test_on_one_machine_they_are_ddps(self):
+        ddp = TrainingHandle(started("DataParallel").model).ddp
+        self.assertEqual(ddp.bucket_bytes_cap, started("DDP").model.bucket_bytes_cap)
+
+
 class CheckpointTest(unittest.TestCase):
+    @on(2)
+    def test_processes_at_different_steps_are_refused(self):
+        for api in APIS:
+            loop = started(api)
+            train(*loop[:2], range(4))
+            checkpoint = saved(loop)
+            resumed = started(api)
+            if dist.get_rank() == 0:
+                load(resumed, checkpoint)
+            with self.assertRaisesRegex(starling.RunError, "worker 1 starts at step 0"):
+                train(*resumed[:2], range(1))
+
+    @on(2)
+    def test_a_new_optimizer_begins_a_new_run_of_steps(self):
+        models = [started(api).model for api in ("DataParallel", "DDP")]
+        steps = []
+        for total in 3, 5:
+            optimizer = apis.adamw(models[0])
+            train(models[0], optimizer, models[0].steps(total), steps.append)
+            train(models[1], apis.adamw(models[1]), range(total))
+        self.assertEqual(steps, [*range(3), *range(5)])
+        assert_same(*models, 0)
+
     @on(3)
     def test_a_resume_keeps_the_bits_of_the_whole_run(self):
-        expected = train(*started("DDP", wide_net(width=600))[:2])
+        # Without this option, DDP's first step has other buckets, and so other sums.
+        options = {"find_unused_parameters": True}
+        expected = train(*started("DDP", wide_net(width=600), **options)[:2])
         for api in APIS:
-            loop = started(api, wide_net(width=600))
+            loop = started(api, wide_net(width=600), **options)
             train(*loop[:2], range(4))
             with told(None):
-                resumed = load(started(api, wide_net(width=600)), saved(loop))
+                resumed = load(started(api, wide_net(width=600), **options), saved(loop))
                 train(*resumed[:2], resumed.api.steps(9))
             assert_same(resumed.model, expected, 0)
 
@@ -240,24 +253,6 @@ class OneMachineTest(unittest.TestCase):
             train(*loop[:2], range(3))
             self.assertEqual(recipes_of(loop), ["methods/slow_link"])
             self.assertEqual(count_models(loop.model), 2)
-
-    @on(2)
-    def test_a_batch_that_is_not_finite_costs_one_step_and_many_end_the_run(self):
-        def poisoned(loop, is_bad, steps):
-            for step in range(steps):
-                factor = math.nan if is_bad(step) and dist.get_rank() == 1 else 1
-                (factor * loss(loop.model, step)).backward()
-                nn.utils.clip_grad_norm_(loop.model.parameters(), 1)
-                loop.optimizer.step()
-                loop.optimizer.zero_grad()
-
-        loop = started("DataParallel")
-        with told("mean gradient of a step was not finite"):
-            poisoned(loop, lambda step: step % 2, 70)
-        self.assertTrue(all(one.isfinite().all() for one in loop.model.parameters()))
-        self.assertEqual(loop.api.metrics()["rejections/1"], 35)
-        with self.assertRaisesRegex(starling.RunError, "has diverged"):
-            poisoned(loop, lambda step: True, 40)
 
     @on(2)
     def test_a_profile_is_written(self):

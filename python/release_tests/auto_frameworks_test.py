@@ -4,14 +4,16 @@ import os
 import unittest
 
 import apis
+import lightning
 import starling.hf
+import starling.lightning
 import torch
 import torch.distributed as dist
 import transformers
 from fake_times import pretend_waits
 from framework_jobs import EVALUATES, Job, as_under_torchrun
-from staged_jobs import count_models, history, on_nodes_of, replaying
-from workers import assert_same, on
+from staged_jobs import count_models, history, on_nodes_of, replaying, wide_net
+from workers import assert_same, loss, on
 
 CHANGE = 2 * EVALUATES  # Lightning saves when it evaluates.
 STEPS = 4 * EVALUATES
@@ -76,6 +78,53 @@ class FrameworksTest(unittest.TestCase):
     @on(4)
     def test_fabric(self):
         self.check_resumes("fabric", self.check_change("fabric"))
+
+
+class TwoOptimizers(lightning.LightningModule):
+    """Each half of its network has a backward pass and a step of its own, as in a GAN."""
+
+    def __init__(self):
+        super().__init__()
+        self.automatic_optimization = False
+        self.net = wide_net()
+
+    def training_step(self, _, step):
+        for optimizer in self.optimizers():
+            with optimizer.toggle_model():
+                optimizer.zero_grad()
+                self.manual_backward(loss(self.net, step))
+                optimizer.step()
+
+    def configure_optimizers(self):
+        return [apis.adamw(self.net[:2]), apis.adamw(self.net[2:])]
+
+
+class ManualOptimizationTest(unittest.TestCase):
+    def trained(self, strategy):
+        as_under_torchrun()
+        module = TwoOptimizers()
+        trainer = lightning.Trainer(
+            accelerator="cpu",
+            devices=dist.get_world_size(),
+            strategy=strategy,
+            max_epochs=1,
+            barebones=True,
+        )
+        trainer.fit(module, [torch.zeros(1)] * 7)
+        return module
+
+    @on(2)
+    def test_two_optimizers_get_ddps_bits(self):
+        expected = self.trained("ddp_find_unused_parameters_true")
+        found = self.trained(starling.lightning.Strategy("auto", find_unused_parameters=True))
+        assert_same(found, expected, 0)
+
+    @on(4)
+    def test_they_follow_the_change(self):
+        on_nodes_of(2)
+        options = {"find_unused_parameters": True, **replaying(3)}
+        strategy = starling.lightning.Strategy("auto", **options)
+        self.assertEqual(count_models(self.trained(strategy)), 1)
 
 
 def language_trainer(folder, steps, **options):

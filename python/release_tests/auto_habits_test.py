@@ -1,283 +1,305 @@
-"""Scripts under method="auto" may do what DDP forbids, while it is all-reduce and inside nodes."""
+"""What DDP forbids in silence is an error under method="auto", in the job and inside its nodes."""
 
-import contextlib
-import itertools
-import math
+import copy
 import os
+import pickle
 import signal
 import unittest
-import warnings
 
 import apis
 import starling
 import torch
 import torch.distributed as dist
 from apis import APIS, told
-from staged_jobs import CHANGE, count_models, on_nodes_of, replaying, started
+from staged_jobs import CHANGE, count_models, on_nodes_of, replaying, started, wide_net
 from torch import nn
 from workers import assert_same, loss, net, on, run, train
 
 STEPS = 12
 PROCESSES = 4
+STAGES = {"all-reduce": 100, "nodes": CHANGE}  # the step of the change
 
 
-def passes_of(rank, step):
-    return 1 + (rank + step) % 3
+def is_odd():
+    """Is True in one process of each node."""
+    return dist.get_rank() % 2 == 1
 
 
-def in_one_process(batches_of, divisor=lambda step: PROCESSES):
-    """Trains on the sum of all processes' batches, which `batches_of` lists by rank and step."""
-    model = net()
-    optimizer = apis.adamw(model)
+def module_of(loop):
+    return getattr(loop.model, "module", loop.model)
+
+
+def in_stage(stage, api="DataParallel", model=None, **options):
+    """Returns a loop whose DDP has yet to make its first step in that stage."""
+    on_nodes_of(2)
+    loop = started(api, model, **replaying(STAGES[stage]), **options)
+    if stage == "nodes":
+        train(*loop[:2], range(CHANGE))
+    return loop
+
+
+def own_rates(loop):
+    loop.optimizer.param_groups[0]["lr"] *= 1 + is_odd()
+    train(*loop[:2])
+
+
+def own_edits(loop):
     for step in range(STEPS):
-        for rank in range(PROCESSES):
-            for batch in batches_of(rank, step):
-                (loss(model, batch, rank) / divisor(step)).backward()
-        optimizer.step()
-        optimizer.zero_grad()
-    return model
-
-
-def uneven_batches(rank, step):
-    return [3 * step + part for part in range(passes_of(rank, step))]
-
-
-def accumulate_unevenly(loop, before_step=lambda: None, uses_no_sync=False):
-    for step in range(STEPS):
-        *others, last = uneven_batches(dist.get_rank(), step)
-        for batch in others:
-            with loop.api.no_sync() if uses_no_sync else contextlib.nullcontext():
-                loss(loop.model, batch).backward()
-        loss(loop.model, last).backward()
-        loop.api.add_tokens(1 + len(others))
-        before_step()
+        loss(loop.model, step).backward()
+        next(loop.model.parameters()).grad.add_(is_odd())
         loop.optimizer.step()
-        loop.optimizer.zero_grad()
 
 
-def is_skipped(rank, step):
-    return rank == 1 and step in (0, CHANGE - 1, CHANGE, 9)
+def bypass_the_model(loop):
+    train(nn.Sequential(*module_of(loop)), loop.optimizer)
 
 
-def skip_some_steps(loop):
-    for step in itertools.islice(loop.api.steps(2 * STEPS), STEPS):
-        if is_skipped(dist.get_rank(), step):
-            loop.api.skip_step()
-            continue
+def set_gradients(loop):
+    params = list(loop.model.parameters())
+    for step in range(2):
+        gradients = torch.autograd.grad(loss(loop.model, step), params)
+        for parameter, gradient in zip(params, gradients, strict=True):
+            parameter.grad = gradient
+        loop.optimizer.step()
+
+
+def never_sync(loop):
+    with loop.api.no_sync():
+        train(*loop[:2])
+
+
+def edit_before_the_average(loop):
+    train(*loop[:2], range(3))
+    module_of(loop)[0].bias.data += is_odd()
+    loop.api.average()
+
+
+def accumulate_unevenly(loop, uses_no_sync=False):
+    for step in range(STEPS):
+        if is_odd() and uses_no_sync:
+            with loop.api.no_sync():
+                loss(loop.model, STEPS + step).backward()
+        elif is_odd():
+            loss(loop.model, STEPS + step).backward()
         loss(loop.model, step).backward()
         loop.optimizer.step()
         loop.optimizer.zero_grad()
 
 
-def length_of(rank):
-    return [STEPS, 2, 7, 9][rank]
+def skip(loop, skips):
+    for step in range(STEPS):
+        if step in (2, 3) and skips:
+            loop.api.skip_step()
+        else:
+            train(*loop[:2], [step])
 
 
-def join(loop, **options):
-    with loop.api.join(**options):
-        train(*loop[:2], range(length_of(dist.get_rank())))
+def join(loop, steps):
+    with loop.api.join():
+        train(*loop[:2], range(steps))
 
 
-def batches_in_join(rank, step):
-    return [step] if step < length_of(rank) else []
+class WithUnused(nn.Module):
+    """Leaves out its last layer once `skips` is set."""
+
+    def __init__(self):
+        super().__init__()
+        self.net = net()
+        self.last = nn.Linear(3, 3).double()
+        self.skips = False
+
+    def forward(self, x):
+        return self.net(x) if self.skips else self.last(self.net(x))
 
 
-def synchronize():
-    dist.all_reduce(torch.zeros(1))
+class ErrorsTest(unittest.TestCase):
+    def check_parted(self, stage, api):
+        for habit, words in [
+            (own_rates, "learning rates that differ"),
+            (own_edits, "an edit of gradients or weights"),
+            (bypass_the_model, "gradients that were not averaged"),
+            (set_gradients, "gradients that were not averaged"),
+            (never_sync, "gradients that were not averaged"),
+        ]:
+            loop = in_stage(stage, api, net())
+            with self.assertRaisesRegex(starling.RunError, words, msg=(habit, api)):
+                habit(loop)
 
-
-class AllReduceTest(unittest.TestCase):
-    """Each habit gives the gradient of all batches together."""
+    @on(2)
+    def test_what_parts_the_weights_under_all_reduce(self):
+        for api in APIS:
+            self.check_parted("all-reduce", api)
 
     @on(PROCESSES)
+    def test_what_parts_the_weights_inside_a_node(self):
+        self.check_parted("nodes", "DataParallel")
+
+    @on(PROCESSES)
+    def test_an_edit_between_two_comparisons_does_not_outlast_the_average(self):
+        with self.assertRaisesRegex(starling.RunError, "an edit of gradients or weights"):
+            edit_before_the_average(in_stage("all-reduce"))
+        loop = in_stage("nodes")
+        edit_before_the_average(loop)
+        self.assertEqual(count_models(loop.model), 1)
+
+    @on(PROCESSES)
+    def test_unused_parameters_without_the_option_before_any_update(self):
+        for stage in STAGES:
+            for api in APIS:
+                loop = in_stage(stage, api, WithUnused())
+                module_of(loop).skips = True
+                before = copy.deepcopy(module_of(loop))
+                with self.assertRaisesRegex(starling.RunError, "find_unused_parameters=True"):
+                    train(*loop[:2])
+                assert_same(loop.model, before, 0)
+
+    def check_out_of_step(self, habit, stages=STAGES):
+        """The odd processes wait inside DDP, until their launcher ends them."""
+
+        def work():
+            loop = in_stage(stage)
+            with self.assertRaisesRegex(starling.RunError, "out of step"):
+                habit(loop)
+
+        for stage in stages:
+            count = PROCESSES if stage == "nodes" else 2
+            run(count, work, lost=range(1, count, 2))
+
     def test_unequal_numbers_of_backward_passes(self):
-        expected = in_one_process(uneven_batches)
-        for api in APIS:
-            for uses_no_sync in False, True:
-                loop = started(api, net())
-                with told(None):
-                    accumulate_unevenly(loop, uses_no_sync=uses_no_sync)
-                assert_same(loop.model, expected, 1e-10)
+        self.check_out_of_step(accumulate_unevenly)
 
-    @on(PROCESSES)
-    def test_those_with_a_collective_of_the_script_before_the_step(self):
-        loop = started("DataParallel", net())
-        with told("averages them in step()"):
-            accumulate_unevenly(loop, synchronize)
-        assert_same(loop.model, in_one_process(uneven_batches), 1e-10)
+    def test_a_process_that_skips_a_step_alone(self):
+        self.check_out_of_step(lambda loop: skip(loop, skips=not is_odd()))
 
-    @on(PROCESSES)
-    def test_skip_step(self):
-        expected = in_one_process(lambda rank, step: [] if is_skipped(rank, step) else [step])
-        for api in APIS:
-            loop = started(api, net())
-            with told(None):
-                skip_some_steps(loop)
-            assert_same(loop.model, expected, 1e-10)
+    def test_a_part_of_a_node_that_runs_out_of_batches(self):
+        self.check_out_of_step(lambda loop: join(loop, 2 + is_odd()), ["nodes"])
 
-    @on(PROCESSES)
-    def test_join(self):
-        for api in APIS:
-            loop = started(api, net())
-            join(loop)
-            assert_same(loop.model, in_one_process(batches_in_join), 1e-10)
-        loop = started("DataParallel", net())
-        join(loop, divide_by_initial_world_size=False)
+    def test_a_process_that_makes_a_further_step(self):
+        def habit(loop):
+            train(*loop[:2], range(3 + is_odd()))
+            loop.api.average()
 
-        def active(step):
-            return sum(step < length_of(rank) for rank in range(PROCESSES))
-
-        assert_same(loop.model, in_one_process(batches_in_join, active), 1e-10)
-        with self.assertRaisesRegex(starling.RunError, "has run out of batches"):
-            join(started("DataParallel"), throw_on_early_termination=True)
-
-    @on(PROCESSES)
-    def test_gradients_that_the_script_sets_itself(self):
-        loop = started("DataParallel", net())
-        params = list(loop.model.parameters())
-        for step in range(STEPS):
-            gradients = torch.autograd.grad(loss(loop.model, step), params)
-            for parameter, gradient in zip(params, gradients, strict=True):
-                parameter.grad = gradient
-            loop.optimizer.step()
-        assert_same(loop.model, in_one_process(lambda _, step: [step]), 1e-10)
-
-    @on(2)
-    def test_a_backward_pass_of_one_process_beside_a_barrier_or_after_the_end(self):
-        def inspect(step):
-            if step == 2:
-                if dist.get_rank() == 0:
-                    loss(loop.model, 99).backward()
-                dist.barrier()
-
-        loop = started("DataParallel", net())
-        with told(None):
-            train(*loop[:2], after=inspect)
-        assert_same(loop.model, train(*started("DDP", net())[:2]), 0)
-        if dist.get_rank() == 0:
-            loss(loop.model, 99).backward()
-        loop.api.close()
-
-    @on(2)
-    def test_a_parameter_that_is_unfrozen_later(self):
-        model = net()
-        model[0].requires_grad_(False)
-        loop = started("DataParallel", model)
-        initial = model[0].weight.clone()
-        train(*loop[:2], after=lambda step: model[0].requires_grad_(step >= 3))
-        self.assertFalse(initial.equal(model[0].weight))
-        self.assertEqual(count_models(model), 1)
+        self.check_out_of_step(habit, ["all-reduce"])
 
     def test_a_dead_process_is_named(self):
-        def work():
-            loop = started("DataParallel")
+        def work(stage, words_by_rank):
+            loop = in_stage(stage, model=net())
             train(*loop[:2], range(3))
             dist.barrier()
-            if dist.get_rank() == 2:
+            if dist.get_rank() == 3:
                 os.kill(os.getpid(), signal.SIGKILL)
-            with self.assertRaisesRegex(starling.RunError, "worker 2"):
-                train(*loop[:2])
+            with self.assertRaisesRegex(RuntimeError, words_by_rank[dist.get_rank()]):
+                train(*loop[:2], range(100))
 
-        run(3, work, lost=[2])
-
-    @on(2)
-    def test_the_average_follows_an_edit_of_one_process(self):
-        loop = started("DataParallel")
-        train(*loop[:2], range(3))
-        bias = loop.model.module[0].bias
-        expected = bias.detach() + 0.5
-        bias.data += dist.get_rank()
-        loop.api.average()
-        assert_same(bias.detach(), expected, 1e-6)
+        run(PROCESSES, lambda: work("all-reduce", 3 * ["worker 3 is dead"]), lost=[3])
+        # The other node sees only that this one has failed.
+        run(PROCESSES, lambda: work("nodes", ["", "", "rank 3 is dead"]), lost=[0, 1, 3])
 
     @on(2)
-    def test_a_step_of_one_process_alone_is_an_error_and_no_hang(self):
+    def test_a_copy_evaluates_and_refuses_to_train(self):
         loop = started("DataParallel")
-        with self.assertRaisesRegex(starling.RunError, "out of step"):
-            train(*loop[:2], range(3 + dist.get_rank()))
-            with loop.api.averaged():
-                pass
+        train(*loop[:2], range(2))
+        for twin in copy.deepcopy(loop.model), pickle.loads(pickle.dumps(loop.model)):
+            assert_same(loss(twin, 0).detach(), loss(loop.model.module, 0).detach(), 0)
+            with self.assertRaisesRegex(starling.ConfigError, "trains a copy or a pickle"):
+                train(twin, apis.adamw(twin))
+            assert_same(twin, loop.model, 0)
 
 
-def skip_after_backward(loop):
-    for step in range(STEPS):
-        value = loss(loop.model, step) * (math.nan if is_skipped(dist.get_rank(), step) else 1)
-        value.backward()
-        if value.isfinite():
-            loop.optimizer.step()
-        else:
-            loop.api.skip_step()
-        loop.optimizer.zero_grad()
-
-
-def clip_after_uneven_passes(loop):
-    accumulate_unevenly(loop, lambda: nn.utils.clip_grad_norm_(loop.model.parameters(), 0.1))
-
-
-def scale_uneven_passes(loop):
-    scaler = torch.amp.GradScaler("cpu", growth_interval=2)
-    for step in range(STEPS):
-        for part, batch in enumerate(uneven_batches(dist.get_rank(), step)):
-            overflows = step == 1 and part == 2
-            scaler.scale(loss(loop.model, batch) * (math.inf if overflows else 1)).backward()
-        scaler.step(loop.optimizer)
-        scaler.update()
-        loop.optimizer.zero_grad()
-
-
-def schedule_alone(loop):
-    def decay(_):
-        loop.optimizer.param_groups[0]["lr"] *= 1 - dist.get_rank() / 10
-
-    train(*loop[:2], range(STEPS), decay)
-
-
-def weigh_own_gradient(loop):
-    for step in range(20):
-        loss(loop.model, step).backward()
-        next(loop.model.parameters()).grad.add_(dist.get_rank())
-        loop.optimizer.step()
-        loop.optimizer.zero_grad()
-
-
-class BothStagesTest(unittest.TestCase):
-    """The run changes its method in the middle, and the replicas stay equal."""
-
-    def check(self, habit, apis=("DataParallel",)):
-        on_nodes_of(2)
-        warnings.simplefilter("ignore")
-        for api in apis:
-            for change, models in (100, 1), (CHANGE, 2):
-                loop = started(api, net(dtype=torch.float32), **replaying(change))
-                with torch.no_grad():
-                    initial = loss(loop.model, 0, 2)
-                habit(loop)
+class AllowedTest(unittest.TestCase):
+    def check(self, habit, model=net):
+        for stage, models in ("all-reduce", 1), ("nodes", 2):
+            for api in APIS:
+                loop = in_stage(stage, api, model())
+                with told(None):
+                    habit(loop)
                 self.assertEqual(count_models(loop.model), models)
                 loop.api.average()
                 self.assertEqual(count_models(loop.model), 1)
-                with torch.no_grad():
-                    self.assertLess(loss(loop.model, 0, 2), initial)
 
     @on(PROCESSES)
-    def test_unequal_passes(self):
-        self.check(clip_after_uneven_passes, APIS)
-        self.check(lambda loop: accumulate_unevenly(loop, synchronize))
-        self.check(scale_uneven_passes)
+    def test_unequal_numbers_of_passes_inside_no_sync(self):
+        self.check(lambda loop: accumulate_unevenly(loop, uses_no_sync=True))
 
     @on(PROCESSES)
-    def test_skip_step(self):
-        self.check(skip_some_steps, APIS)
-        self.check(skip_after_backward)
+    def test_all_skip_a_step_or_a_whole_node_does(self):
+        self.check(lambda loop: skip(loop, skips=True), wide_net)
+        loop = in_stage("nodes")
+        skip(loop, skips=dist.get_rank() < 2)
+        self.assertEqual(count_models(loop.model), 2)
 
     @on(PROCESSES)
-    def test_join(self):
-        self.check(join, APIS)
+    def test_a_node_runs_out_of_batches_and_trains_on_afterwards(self):
+        def habit(loop):
+            join(loop, 2 if dist.get_rank() < 2 else 7)
+            train(*loop[:2], range(4))  # Stale moments would part the weights.
+
+        self.check(habit, wide_net)
+
+    @on(2)
+    def test_group_process_allows_what_ddp_forbids(self):
+        for habit in own_rates, accumulate_unevenly, lambda loop: skip(loop, skips=is_odd()):
+            loop = started("DataParallel", group="process")
+            habit(loop)
+            loop.api.average()
+            self.assertEqual(count_models(loop.model), 1)
+
+    @on(2)
+    def test_weights_that_differ_by_rounding_become_those_of_rank_0(self):
+        loop = started("DataParallel")
+        train(*loop[:2], range(3))
+        bias = loop.model.module[0].bias.data
+        expected = bias.clone()
+        if is_odd():
+            bias.copy_(bias.nextafter(bias + 1))
+        loop.api.average()
+        assert_same(bias, expected, 0)
+
+    @on(2)
+    def test_a_model_that_is_frozen_at_the_end_has_an_average(self):
+        loop = started("DataParallel")
+        train(*loop[:2], range(3)).requires_grad_(False)
+        loop.api.average()
+        self.assertEqual(count_models(loop.model), 1)
+
+
+def swap_frozen_layer(model, step):
+    model[0].requires_grad_(step >= 2)
+    model[3].requires_grad_(step < 5)
+
+
+class FreezingTest(unittest.TestCase):
+    def trained(self, api, **options):
+        model = net()
+        swap_frozen_layer(model, 0)
+        loop = started(api, model, **options)
+        train(*loop[:2], after=lambda step: swap_frozen_layer(model, step + 1))
+        return model
+
+    @on(2)
+    def test_all_reduce_trains_as_one_process_would(self):
+        expected = net()
+        optimizer = apis.adamw(expected)
+        for step in range(9):
+            swap_frozen_layer(expected, step)
+            optimizer.zero_grad()
+            for rank in range(2):
+                (loss(expected, step, rank) / 2).backward()
+            optimizer.step()
+        for api in APIS:
+            for finds in False, True:
+                assert_same(self.trained(api, find_unused_parameters=finds), expected, 1e-10)
 
     @on(PROCESSES)
-    def test_own_learning_rates_and_own_edits_of_the_gradient(self):
-        self.check(schedule_alone)
-        self.check(weigh_own_gradient)
+    def test_the_processes_of_a_node_stay_equal(self):
+        on_nodes_of(2)
+        for options in replaying(1), replaying(CHANGE), {"group": "node"}:
+            model = self.trained("DataParallel", **options)
+            self.assertEqual(count_models(model[0]), 2)
+            self.assertEqual(count_models(model), 2)
 
+
+class ScriptsViewTest(unittest.TestCase):
     @on(PROCESSES)
     def test_the_sampler_gives_the_same_batches_in_every_stage(self):
         def batches(api, **options):

@@ -12,13 +12,13 @@ from unittest import mock
 import apis  # noqa: F401 (It finds `workers`.)
 import starling
 import torch
+from fake_times import pretend_probes
 from staged_jobs import on_nodes_of, printed
-from starling._auto import _probe, _review, _spans, _timing, _window
+from starling._auto import _review, _spans, _timing, _window
 from starling._auto._choice import TimeShares
 from starling._base.gpu import _instants
+from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._ddp import _wait_meter
-from starling._ddp._buckets import Bucket
-from starling._ddp._finite_check import FiniteCheck
 from starling._method.engine._session import Session
 from starling._method.engine._stepper import Stepper
 from starling._method.lanes._executor import THREAD_NAME
@@ -46,7 +46,7 @@ class FakeCore:
         self.read_core_waits = mock.Mock(side_effect=lambda: self.without_core)
         mock.patch.object(_script_time._CoreWaits, "seconds", self.read_core_waits).start()
         mock.patch.object(BackgroundThreadClock, "seconds", lambda _: self.of_loader).start()
-        mock.patch.object(_probe, "time_shares", return_value=TimeShares(1, 0)).start()
+        pretend_probes(TimeShares(1, 0))
         torch.set_num_threads(1)
 
     def run(self, ms):
@@ -92,15 +92,18 @@ def goodputs(messages):
 
 
 def wait_for_each_mean(core, ms):
-    core.charge(Bucket, "hand_out", ms)
+    core.charge(ProcessGroupCommunicator, "wait_for_step", ms)
+
+
+def work_for_each_bucket(core, ms):
+    core.charge(ProcessGroupCommunicator, "start_step_sum", ms)
 
 
 class ExactStageTest(unittest.TestCase):
     @on(2)
     def test_the_goodput_counts_starlings_code_and_its_threads(self):
         core = FakeCore()
-        core.charge(Bucket, "collect", 10)
-        core.charge(FiniteCheck, "screen", 5)
+        work_for_each_bucket(core, 15)
         messages = messages_of(core, 8, lambda _: core.lose_core(10, to_own_thread=True))
         self.assertEqual(goodputs(messages), [100 / 125])
 
@@ -148,7 +151,7 @@ class ExactStageTest(unittest.TestCase):
     def first_message(self, wait_ms, work_ms):
         on_nodes_of(1)
         core = FakeCore()
-        core.charge(Bucket, "collect", work_ms)
+        work_for_each_bucket(core, work_ms)
         wait_for_each_mean(core, wait_ms)
         return messages_of(core, 8)[0]
 
@@ -162,7 +165,9 @@ class ExactStageTest(unittest.TestCase):
 
     @on(2)
     def test_processor_time_alone_keeps_it_exact(self):
-        self.assertIn("too little to give up", self.first_message(wait_ms=5, work_ms=100))
+        self.assertIn(
+            "Too little of that is due to the link", self.first_message(wait_ms=5, work_ms=100)
+        )
 
 
 class LocalStepsTest(unittest.TestCase):

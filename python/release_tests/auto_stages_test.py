@@ -3,6 +3,8 @@
 import copy
 import itertools
 import json
+import pathlib
+import tempfile
 import unittest
 from unittest import mock
 
@@ -29,20 +31,29 @@ from staged_jobs import (
     wide_net,
 )
 from starling._auto._choice import TimeShares
+from starling._base._torch_internals import IGNORED_BY_DDP
 from starling._loop import _stages
-from torch.distributed.algorithms.ddp_comm_hooks.default_hooks import bf16_compress_hook
+from torch import nn
+from torch.distributed.algorithms.ddp_comm_hooks.default_hooks import (
+    allreduce_hook,
+    bf16_compress_hook,
+)
+from torch.distributed.algorithms.join import Join
 from torch.distributed.checkpoint.state_dict import (
     StateDictOptions,
     get_state_dict,
     set_model_state_dict,
     set_optimizer_state_dict,
 )
-from workers import assert_same, flat, loss, on, train
+from torch.distributed.optim import ZeroRedundancyOptimizer
+from workers import assert_same, flat, loss, mean, on, run, train
 
 ALL_REDUCE = "methods/allreduce"
 RECIPE = "methods/slow_link"
 FIXED = {"mixing.every_steps": INTERVAL, "algorithm.config.delay": 1}
 STEPS = 14
+# Without this option, DDP's first step after a resume has other buckets, and so other sums.
+BITWISE = {"find_unused_parameters": True, **replaying()}
 
 
 def two_nodes(test):
@@ -58,6 +69,12 @@ def changes_of(loop):
     choices = loop.api.history["choice"]
     by_method = itertools.groupby(zip(recipes_of(loop), choices, strict=True), lambda one: one[0])
     return {method: next(found)[1]["at_step"] for method, found in by_method}
+
+
+def checkpoint_after(steps, api, **options):
+    loop = started(api, **options)
+    train(*loop[:2], range(steps))
+    return loop, saved(loop)
 
 
 def result_of(loop):
@@ -133,6 +150,16 @@ class ChoiceTest(unittest.TestCase):
         self.assertEqual(recipes_of(loop), [ALL_REDUCE])
 
     @two_nodes
+    def test_it_stays_exact_if_the_wait_is_due_to_a_crowded_processor(self):
+        pretend_waits(10)
+        pretend_probes(TimeShares(bfloat16=0.5, in_node=0), link_ms=1)
+        loop = started("DataParallel")
+        with printed() as text:
+            train(*loop[:2], range(30))
+        self.assertEqual(recipes_of(loop), [ALL_REDUCE])
+        self.assertIn("Too little of that is due to the link", text.getvalue())
+
+    @two_nodes
     def test_the_probe_spares_a_very_slow_link_the_first_stage(self):
         pretend(exchange_steps=3)
         with mock.patch.object(_stages, "_LONGEST_ALL_REDUCE_SECONDS", -1e9), printed() as text:
@@ -163,7 +190,132 @@ class ChoiceTest(unittest.TestCase):
                 started("DataParallel", **options)
 
 
+def with_parameter(dtype):
+    """Returns a network whose first layer also adds a parameter of that type."""
+    module = wide_net()
+    module[0].extra = nn.Parameter(torch.ones(1, dtype=dtype))
+    module[0].register_forward_hook(lambda layer, _, y: y + (1j * y * layer.extra).real.float())
+    return module
+
+
+class Communicating(torch.optim.SGD):
+    def step(self, closure=None):
+        dist.all_reduce(torch.zeros(1))
+        super().step(closure)
+
+
+class WithMasterWeights(torch.optim.Optimizer):
+    def __init__(self, params):
+        super().__init__(params, {"lr": 0.01})
+
+    def step(self, closure=None):
+        for parameter in self.param_groups[0]["params"]:
+            master = self.state[parameter].setdefault("master", parameter.data.clone())
+            parameter.data.copy_(master.sub_(0.01 * parameter.grad))
+
+
+class ObstaclesTest(unittest.TestCase):
+    """A script that could not follow a change stays with all-reduce on a slow link."""
+
+    def check(self, words, module=None, make_optimizer=apis.adamw, script=train):
+        on_nodes_of(1)
+        pretend_waits(10)
+        model = starling.DataParallel(module or wide_net(), method="auto")
+        optimizer = make_optimizer(model)
+        with printed() as text:
+            script(model, optimizer)
+            train(model, optimizer, range(2))
+        self.assertEqual({one["recipe"] for one in model.history["choice"]}, {ALL_REDUCE})
+        self.assertRegex(text.getvalue(), f"no local steps, which this script rules out: .*{words}")
+        self.assertEqual(text.getvalue().count("rules out"), 1)
+        return model
+
+    @on(2)
+    def test_of_the_optimizer(self):
+        def zero(model):
+            return ZeroRedundancyOptimizer(model.parameters(), torch.optim.Adam)
+
+        def take_turns(model, optimizer):
+            other = apis.adamw(model)
+            for step in range(9):
+                train(model, other if step % 2 else optimizer, [step])
+
+        self.check("ZeroRedundancyOptimizer communicates", make_optimizer=zero)
+        self.check("Communicating communicates", None, lambda one: Communicating(one.parameters()))
+        self.check("copy of the weights", None, lambda one: WithMasterWeights(one.parameters()))
+        self.check("take turns", script=take_turns)
+
+    @on(2)
+    def test_of_lbfgs(self):
+        def closure():
+            optimizer.zero_grad()
+            value = loss(model, 0)
+            value.backward()
+            return mean(value)
+
+        on_nodes_of(1)
+        pretend_waits(10)
+        model = starling.DataParallel(wide_net(), method="auto")
+        optimizer = torch.optim.LBFGS(model.parameters(), 0.01, max_iter=2)
+        with printed() as text:
+            for _ in range(9):
+                optimizer.step(closure)
+        self.assertIn("rules out: LBFGS", text.getvalue())
+        self.assertEqual(count_models(model), 1)
+
+    @on(2)
+    def test_of_the_model(self):
+        self.check("float64", with_parameter(torch.float64))
+        tied = wide_net()
+        tied[1].bias.data = tied[0].bias.data
+        self.check("share their memory", tied)
+        ignoring = wide_net()
+        setattr(ignoring, IGNORED_BY_DDP, ["0.bias"])
+        self.check("0.bias is trained", ignoring)
+
+    @on(2)
+    def test_complex_gradients_keep_their_imaginary_part_in_bfloat16(self):
+        model = self.check("complex64", with_parameter(torch.complex64))
+        self.assertEqual(model.history["choice"][-1]["precision"], "BF16")
+        self.assertNotEqual(model.module[0].extra.grad.imag, 0)
+
+    @on(2)
+    def test_of_libraries_that_drive_ddp(self):
+        def take_reducer(model, optimizer):
+            self.assertIsInstance(model.reducer, dist.Reducer)
+            train(model, optimizer)
+
+        def in_join(model, optimizer):
+            with Join([model]):
+                train(model, optimizer)
+
+        self.check("reducer", script=take_reducer)
+        self.check("torch's Join", script=in_join)
+
+    @on(2)
+    def test_of_a_hook_which_also_rules_out_bfloat16(self):
+        def with_hook(model, optimizer):
+            model.register_comm_hook(None, allreduce_hook)
+            train(model, optimizer)
+
+        # It times only its own hook, so only the probe at the start can find the link slow.
+        with mock.patch.object(_stages, "_LONGEST_ALL_REDUCE_SECONDS", -1e9):
+            model = self.check("a communication hook of its own", script=with_hook)
+        self.assertEqual(len(model.history["choice"]), 1)
+
+
 class ChangeTest(unittest.TestCase):
+    @two_nodes
+    def test_it_waits_for_the_end_of_join(self):
+        pretend_waits(10)
+        pretend(exchange_steps=3)
+        ddp = started("DDP")
+        for loop in ddp, started("DataParallel"):
+            with loop.api.join():
+                train(*loop[:2], range(5 + dist.get_rank()))
+        assert_same(loop.model, ddp.model, 0)
+        self.assertEqual(count_models(train(*loop[:2], range(2))), 2)
+
     @two_nodes
     def test_it_is_ddp_and_then_the_recipe_with_ddp_in_each_node(self):
         ddp = started("DDP")
@@ -214,14 +366,14 @@ class ResumeTest(unittest.TestCase):
     @two_nodes
     def test_before_at_and_after_the_change(self):
         for api in APIS:
-            loop = started(api, **replaying())
+            loop = started(api, **BITWISE)
             checkpoints = self.checkpoints(loop)
             own = flat(loop.model)
             result = result_of(loop)
             for step, checkpoint in checkpoints.items():
                 for uses_steps in False, True:
                     with told(None):
-                        resumed = load(started(api, **replaying()), checkpoint)
+                        resumed = load(started(api, **BITWISE), checkpoint)
                         steps = resumed.api.steps(STEPS) if uses_steps else range(step, STEPS)
                         assert_same(train(*resumed[:2], steps), result if uses_steps else own, 0)
                     self.assertEqual(resumed.api.history, history())
@@ -242,18 +394,109 @@ class ResumeTest(unittest.TestCase):
                 self.assertEqual(resumed.api.history, loop.api.history)
 
     @two_nodes
-    def test_a_run_goes_back_to_an_earlier_stage_and_processes_load_in_turn(self):
+    def test_a_run_that_goes_back_before_the_change_keeps_its_local_steps(self):
         for api in APIS:
             loop = started(api, **replaying())
+            checkpoint = self.checkpoints(loop)[CHANGE - 2]
+            load(loop, checkpoint)
+            assert_same(loop.model, load(started("DDP"), checkpoint).model, 0)
+            steps = []
+            train(*loop[:2], loop.api.steps(STEPS), steps.append)
+            self.assertEqual(steps, [*range(CHANGE - 2, STEPS)])
+            self.assertEqual(changes_of(loop), {ALL_REDUCE: 0, RECIPE: CHANGE - 2})
+
+    @two_nodes
+    def test_processes_load_in_turn(self):
+        for api in APIS:
+            loop = started(api, **BITWISE)
             checkpoints = self.checkpoints(loop)
-            expected = copy.deepcopy(getattr(loop.model, "module", loop.model))
             for step in CHANGE - 2, CHANGE + 5:
-                resumed = loop if step < CHANGE else started(api, **replaying())
+                resumed = started(api, **BITWISE)
                 for rank in range(4):
                     if rank == dist.get_rank():
                         load(resumed, checkpoints[step])
                     dist.barrier()
-                assert_same(train(*resumed[:2], range(step, STEPS)), expected, 0)
+                assert_same(train(*resumed[:2], range(step, STEPS)), loop.model, 0)
+
+    @two_nodes
+    def test_a_node_without_the_checkpoint_is_refused(self):
+        for api, steps in itertools.product(APIS, [CHANGE - 2, CHANGE + 5]):
+            _, checkpoint = checkpoint_after(steps, api, **replaying())
+            resumed = started(api)
+            if dist.get_rank() < 2:
+                load(resumed, checkpoint)
+            with self.assertRaisesRegex(starling.RunError, "worker 2 starts at step 0"):
+                train(*resumed[:2], resumed.api.steps(STEPS))
+
+    def test_bfloat16_says_so_between_machines_and_is_exact_on_one(self):
+        def on_two_machines():
+            on_nodes_of(1)
+            pretend_waits(0.4)
+            loop, checkpoint = checkpoint_after(10, "DataParallel")
+            (folder / str(dist.get_rank())).write_bytes(checkpoint)
+            pretend_waits(0.05)
+            resumed = load(started("DataParallel"), checkpoint)
+            with printed() as text:
+                train(*resumed[:2], range(10, 20))
+            assert_same(resumed.model, train(*loop[:2], range(10, 20)), 0)
+            self.assertEqual(changes_of(resumed), {ALL_REDUCE: 0, "BF16": 8})
+            self.assertIn("All-reduce in bfloat16 has waited", text.getvalue())
+
+        def on_one():
+            checkpoint = (folder / str(dist.get_rank())).read_bytes()
+            loop, ddp = (load(started(api), checkpoint) for api in ("DataParallel", "DDP"))
+            with told(None):
+                train(*loop[:2], loop.api.steps(STEPS))
+            assert_same(loop.model, train(*ddp[:2], range(10, STEPS)), 0)
+            self.assertEqual(recipes_of(loop), [ALL_REDUCE])
+
+        with tempfile.TemporaryDirectory() as name:
+            folder = pathlib.Path(name)
+            run(2, on_two_machines)
+            run(2, on_one)
+
+    def test_on_one_machine_local_steps_become_all_reduce_from_the_mean(self):
+        def on_two_machines():
+            on_nodes_of(1)
+            for api in APIS:
+                _, checkpoint = checkpoint_after(CHANGE + 6, api, **replaying())
+                (folder / f"{api}{dist.get_rank()}").write_bytes(checkpoint)
+
+        def on_one():
+            ddp = load(started("DDP"), (folder / f"DataParallel{dist.get_rank()}").read_bytes())
+            for parameter in ddp.model.parameters():
+                parameter.data.copy_(mean(parameter))
+                for moment in ddp.optimizer.state[parameter].values():
+                    dist.broadcast(moment, 0)
+            train(*ddp[:2], range(CHANGE + 6, STEPS))
+            for api in APIS:
+                loop = load(started(api), (folder / f"{api}{dist.get_rank()}").read_bytes())
+                with told("On one machine the run goes on with exact all-reduce"):
+                    train(*loop[:2], range(CHANGE + 6, STEPS))
+                assert_same(loop.model, ddp.model, 1e-4)
+                self.assertEqual(count_models(loop.model), 1)
+                self.assertEqual(changes_of(loop), {ALL_REDUCE: CHANGE + 6})
+
+        with tempfile.TemporaryDirectory() as name:
+            folder = pathlib.Path(name)
+            run(2, on_two_machines)
+            run(2, on_one)
+
+    @two_nodes
+    def test_one_optimizer_for_two_wrappers_across_the_change(self):
+        def job():
+            net = wide_net()
+            halves = net[:2], net[2:]
+            parts = [starling.DataParallel(half, method="auto", **BITWISE) for half in halves]
+            return apis.Loop(nn.Sequential(*parts), apis.adamw(net), parts[1])
+
+        loop = job()
+        checkpoints = self.checkpoints(loop)
+        self.assertEqual([*map(count_models, loop.model)], [2, 2])
+        self.assertEqual(loop.api.history, history())
+        for step in CHANGE - 2, CHANGE + 5:
+            resumed = load(job(), checkpoints[step])
+            assert_same(train(*resumed[:2], range(step, STEPS)), loop.model, 0)
 
     @two_nodes
     def test_with_torch_distributed_checkpoint(self):
@@ -272,7 +515,7 @@ class ResumeTest(unittest.TestCase):
             return folder
 
         numbers = itertools.count()
-        for api, options in itertools.product(APIS, [replaying(), {"group": "process"}]):
+        for api, options in itertools.product(APIS, [BITWISE, {"group": "process"}]):
             pretend(exchange_steps=1)
             loop = started(api, **options)
             for step, folder in self.checkpoints(loop, save).items():
@@ -310,13 +553,13 @@ class ResumeTest(unittest.TestCase):
     def test_several_optimizers(self):
         def job(checkpoint=None):
             net = wide_net()
-            model = starling.DataParallel(net, method="auto", **replaying())
+            model = starling.DataParallel(net, method="auto", **BITWISE)
             parts = [net, torch.optim.SGD(net[:2].parameters(), 0.1), apis.adamw(net[2:])]
             for part, state in zip(parts, copy.deepcopy(checkpoint or []), strict=False):
                 part.load_state_dict(state)
             found = {}
             for step in model.steps(STEPS):
-                if step in (2, 8) and dist.get_rank() == 1:
+                if step == 2 or (step == 8 and dist.get_rank() < 2):
                     model.skip_step()
                 else:
                     loss(model, step).backward()

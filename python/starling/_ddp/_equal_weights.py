@@ -37,7 +37,7 @@ def next_check(steps: int) -> int:
 
 def _digest(weights: Sequence[torch.Tensor]) -> int:
     """Hashes a sample of each tensor, since whatever parts the processes moves most weights."""
-    if not weights:  # The script has frozen the model.
+    if not weights:
         return 0
     samples = []
     for tensor in weights:

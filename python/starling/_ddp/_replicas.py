@@ -61,7 +61,7 @@ class Replicas:
         self._script_hook: tuple[object, Callable[..., Any]] | None = None
         self._syncs = True
         self._steps = 0
-        self._next_check = 1
+        self._next_check = 0
 
     def connect(
         self,
@@ -145,7 +145,7 @@ class Replicas:
         return self.ddp is not None and _torch_internals.is_in_join(self.ddp)
 
     def check_pass_has_ended(self) -> None:
-        """Raises at a step what DDP would raise only in the next forward pass."""
+        """Raises before an update what DDP would raise only in the next forward pass."""
         assert self.ddp is not None
         try:
             _torch_internals.check_reduction_has_ended(self.ddp)
@@ -156,13 +156,18 @@ class Replicas:
                 "reentrant checkpointing"
             ) from error
 
-    def check_after_step(self) -> None:
-        """Compares the weights inside a node now and then, as all-reduce does for the job."""
-        self._steps += 1
+    def check_before_step(self) -> None:
+        """Compares the weights inside a node now and then, as all-reduce does for the job.
+
+        It comes before the method's collectives, in which the watchdog sees no deadlock.
+        """
         if self.hook is not None and self._steps >= self._next_check:
             self._next_check = _equal_weights.next_check(self._steps)
             self.check_pass_has_ended()
-            _equal_weights.check(self.hook.comm, self.shared_parameters(), self.hook.passes > 0)
+            # The method's first step makes the weights equal.
+            parameters = self.shared_parameters() if self._steps else []
+            _equal_weights.check(self.hook.comm, parameters, self.hook.passes > 0)
+        self._steps += 1
 
     def check_all_skip(self) -> None:
         """A process that skipped a step alone would meet the others' gradients of that step."""

@@ -118,7 +118,7 @@ class Training:
         self._drift_check: ReplicaDriftCheck | None = None
         self._collective_check: ScriptCollectiveCheck | None = None
         self._on_close: list[Callable[[], None]] = []
-        self._after_step: list[Callable[[], None]] = []
+        self._before_step: list[Callable[[], None]] = []
         self._before_average: list[Callable[[], None]] = []
         self._unsynced_check = _checks.UnsyncedParameterCheck(session.model, synchronized)
         if session.mesh.is_first:
@@ -143,8 +143,8 @@ class Training:
     def on_close(self, callback: Callable[[], None]) -> None:
         self._on_close.append(callback)
 
-    def watch(self, after_step: Callable[[], None], before_average: Callable[[], None]) -> None:
-        self._after_step.append(after_step)
+    def watch(self, before_step: Callable[[], None], before_average: Callable[[], None]) -> None:
+        self._before_step.append(before_step)
         self._before_average.append(before_average)
 
     def _prepare_average(self) -> None:
@@ -264,6 +264,8 @@ class Training:
             _cuda_graphs.refuse_captured_step()
 
     def _make_step(self, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> None:
+        for callback in self._before_step:
+            callback()
         _load_planner.forget_filled()
         self.averager.forget_kept()
         self.averager.keep_final()
@@ -273,8 +275,6 @@ class Training:
         if self._drift_check and self._collective_check:
             self._drift_check.after_step()
             self._collective_check.after_step(self.stepper.steps)
-        for callback in self._after_step:
-            callback()
         if self._is_in_last_iteration:
             self.end_with_average()
 

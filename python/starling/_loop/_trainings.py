@@ -316,7 +316,7 @@ class Trainings:
         if self._has_run_forward:
             training.mode.note_forward()
         if self.replicas is not None and self.replicas.hook is not None:
-            training.watch(self.replicas.check_after_step, self.replicas.share_buffers)
+            training.watch(self.replicas.check_before_step, self.replicas.share_buffers)
         checksums = self._checkpoint_checksums
         self._checkpoint_checksums = None
         if checksums and checksums == [*map(checksum, self.model.parameters())]:
