@@ -17,6 +17,7 @@ from apis import APIS, told
 from fake_times import pretend, pretend_probes, pretend_waits
 from staged_jobs import (
     CHANGE,
+    EXACT,
     INTERVAL,
     LOCAL,
     count_models,
@@ -398,10 +399,10 @@ class ResumeTest(unittest.TestCase):
         for api in APIS:
             loop = started(api, **replaying())
             checkpoint = self.checkpoints(loop)[CHANGE - 2]
-            load(loop, checkpoint)
-            assert_same(loop.model, load(started("DDP"), checkpoint).model, 0)
             steps = []
-            train(*loop[:2], loop.api.steps(STEPS), steps.append)
+            with told("the checkpoint is of all-reduce"):
+                assert_same(load(loop, checkpoint).model, load(started("DDP"), checkpoint).model, 0)
+                train(*loop[:2], loop.api.steps(STEPS), steps.append)
             self.assertEqual(steps, [*range(CHANGE - 2, STEPS)])
             self.assertEqual(changes_of(loop), {ALL_REDUCE: 0, RECIPE: CHANGE - 2})
 
@@ -431,8 +432,9 @@ class ResumeTest(unittest.TestCase):
     def test_bfloat16_says_so_between_machines_and_is_exact_on_one(self):
         def on_two_machines():
             on_nodes_of(1)
-            pretend_waits(0.4)
-            loop, checkpoint = checkpoint_after(10, "DataParallel")
+            choices = [{"at_step": 0, **EXACT}, {"at_step": 8, **EXACT, "precision": "BF16"}]
+            recorded = {**history(), "choice": choices}
+            loop, checkpoint = checkpoint_after(10, "DataParallel", set={"faults": recorded})
             (folder / str(dist.get_rank())).write_bytes(checkpoint)
             pretend_waits(0.05)
             resumed = load(started("DataParallel"), checkpoint)

@@ -293,13 +293,17 @@ class Stages:
             options, group=group, replicas=group, offload=offload, takes_over=True
         )
 
+    def note_local_steps(self, step: int) -> None:
+        """Moves the change to `step`, if the run has gone back to before it."""
+        if step < self.current.at_step:
+            earlier = [one for one in self.entries if one.at_step < step]
+            self.entries = [*earlier, self.current._replace(at_step=step)]
+
     def record_at(self, step: int) -> dict[str, str]:
         """Returns what a training of the recipe saves of the stages."""
         if self.current.method is Method.PROCESSES:
             return {}
-        if step < self.current.at_step:  # It has loaded a checkpoint from before the change.
-            earlier = [one for one in self.entries if one.at_step < step]
-            self.entries = [*earlier, Stage(step, self.current.method, self.current.offloads)]
+        self.note_local_steps(step)
         return {STAGES: to_text(self.entries)}
 
     def history(self, of_recipe: list[dict[str, object]] | None) -> list[dict[str, object]]:

@@ -4,6 +4,7 @@ Both starling.Optimizer and starling.DataParallel delegate to it.
 """
 
 import contextlib
+import itertools
 import os
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -20,6 +21,7 @@ from starling._checkpoints._saved_state import StepSource
 from starling._comm._communicator import Call
 from starling._comm._script_collectives import ScriptCollectiveCheck
 from starling._loop import _initial_model
+from starling._loop._stages import Stages
 from starling._method import _checks
 from starling._method.engine._averaging import Averager, AverageRequest
 from starling._method.engine._session import Session
@@ -39,6 +41,7 @@ _Loss = TypeVar("_Loss")
 
 
 # The open trainings, oldest first. Their wrappers and optimizers keep them alive.
+_turns = itertools.count(1)
 _open: "weakref.WeakKeyDictionary[Training, None]" = weakref.WeakKeyDictionary()
 
 
@@ -95,16 +98,15 @@ class Training:
     """Runs one method, such as DiLoCo, on one optimizer's parameters, from its start to its close.
 
     All processes construct it together, with a connected `session`. `run` then starts the engine.
-    `further_record` takes the step, and returns what else a checkpoint is to hold.
+    Under method="auto", its checkpoints also hold the `stages` that have led to it.
     """
 
-    def __init__(
-        self, session: Session, further_record: Callable[[int], dict[str, str]] | None = None
-    ) -> None:
+    def __init__(self, session: Session, stages: Stages | None = None) -> None:
         self.session = session
         self.is_running = False
         self.step_source = StepSource.UNKNOWN
-        self._further_record = further_record
+        self.last_turn = 0  # orders the latest steps of all trainings
+        self._stages = stages
         self._is_in_last_iteration = False  # of steps()
         self._last_record_id = 0
         _saved_state.prepare_distributed_saves()
@@ -214,6 +216,8 @@ class Training:
         self.averager.forget_final()
         _resume.load(self.stepper, self._reconciler, torch_state, record, load_torch_state)
         self.step_source = record.get(_saved_state.STEP_SOURCE, StepSource.RECORD)
+        if self._stages is not None:
+            self._stages.note_local_steps(self.stepper.steps)
 
     def _state_for_joiners(self) -> StateDictMethods:
         return self._torch_state
@@ -264,6 +268,7 @@ class Training:
             _cuda_graphs.refuse_captured_step()
 
     def _make_step(self, scale: torch.Tensor | None, found_inf: torch.Tensor | None) -> None:
+        self.last_turn = next(_turns)
         for callback in self._before_step:
             callback()
         _load_planner.forget_filled()
@@ -395,7 +400,7 @@ class Training:
         if self._drift_check:
             self._drift_check.after_save()
         final = self.averager.final
-        further = self._further_record(self.stepper.steps) if self._further_record else {}
+        further = self._stages.record_at(self.stepper.steps) if self._stages else {}
         state = _saved_state.state_dict(
             self.stepper,
             self._reconciler,

@@ -482,7 +482,8 @@ class Trainings:
         if not self.started:
             for pending in self._pending():
                 pending.start()
-        for training in self.started:
+        # The others mix in the script's order, which a resume does not keep in `started`.
+        for training in sorted(self.started, key=lambda one: one.last_turn):
             training.skip_step()
 
     def add_tokens(self, tokens: float) -> None:
@@ -736,7 +737,7 @@ def _start_training(
     _training.make_way_for(session)
     session.connect()
     training_class = JointTraining if isinstance(optimizer, OptimizerSet) else Training
-    training = training_class(session, first.stages.record_at if first.stages else None)
+    training = training_class(session, first.stages)
     if first._starts_from_mean and loaded is None:
         training.start_from_mean()
     training.run(loaded=loaded)
