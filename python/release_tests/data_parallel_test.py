@@ -34,7 +34,10 @@ class ModuleTest(unittest.TestCase):
             copy.deepcopy(model),
             torch.load(io.BytesIO(file.getvalue()), weights_only=False),
         ):
-            train(other, adamw(other), range(3 * dist.get_rank()))
+            with self.assertRaisesRegex(starling.ConfigError, "trains a copy or a pickle"):
+                train(other, adamw(other), range(1))
+            alone = copy.deepcopy(other).module
+            train(alone, adamw(alone), range(3 * dist.get_rank()))
         self.assertEqual(model.bytes_sent, sent)
 
     @on(2)

@@ -126,16 +126,16 @@ class StopTest(unittest.TestCase):
             if (dist.get_rank(), step) == (1, 1):
                 store.set("behind", "")
                 store.wait(["left"])
-                stop_store = loop.api._trainings._stop._agreement._store
-                loop.api._trainings._stop._agreement._store = None
+                stop_store = loop.api._trainings.stop._agreement._store
+                loop.api._trainings.stop._agreement._store = None
             elif (dist.get_rank(), step) == (0, 2):
                 store.wait(["behind"])
             self.assertEqual(loop.api.should_stop((dist.get_rank(), step) == (0, 2)), step == 2)
         if dist.get_rank() == 0:
-            loop.api._trainings._stop._agreement.close()
+            loop.api._trainings.stop._agreement.close()
         store.set("left", "")
         if dist.get_rank() == 1:
-            loop.api._trainings._stop._agreement._store = stop_store
+            loop.api._trainings.stop._agreement._store = stop_store
 
     @on(2)
     def test_a_process_that_never_answers_is_named(self):

@@ -133,6 +133,11 @@ class Training:
         return self.stepper.steps
 
     @property
+    def updates(self) -> int:
+        """The steps of this process, which no checkpoint changes."""
+        return self.session.comm.progress.engine_steps
+
+    @property
     def may_change_start(self) -> bool:
         has_trained = self.stepper.steps != self.stepper.resumed_at
         return not (has_trained or self.session.membership.has_joined)

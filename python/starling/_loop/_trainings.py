@@ -8,7 +8,7 @@ import gc
 import os
 import sys
 import weakref
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 import torch
@@ -147,7 +147,7 @@ class Trainings:
         self._earlier_updates = 0
         # The tokens of the latest step, which an optimizer that starts in it gets too.
         self._tokens: list[float] = []
-        self._updates_at_tokens = 0
+        self._updates_at_tokens: dict[Training | SynchronousTraining, int] = {}
         self._checkpoint_checksums: list[float] | None = None
         _loader_workers.protect()
         _show_notes(base)
@@ -328,9 +328,8 @@ class Trainings:
             self._waiting_profiler = None
         self.started.append(training)
         self.first = self.started[0]
-        if self._updates_at_tokens == self.updates or len(self.started) > 1:
-            for tokens in self._tokens:
-                training.add_tokens(tokens)
+        for tokens in self._tokens:
+            training.add_tokens(tokens)
         if self._join is not None:
             self._join.include(training.mode)
 
@@ -338,11 +337,12 @@ class Trainings:
         session = training.session
         self.started.remove(training)
         self._earlier_bytes += session.bytes_sent
-        self._earlier_updates += session.comm.progress.engine_steps
+        self._earlier_updates += training.updates
+        self._drop_spent_tokens([training])
         if self.is_open:
             # An optimizer that is displaced after a single step shares its parameters.
             for optimizer in optimizers_in(session.optimizer):
-                self._take(optimizer, was_displaced=session.comm.progress.engine_steps == 1)
+                self._take(optimizer, was_displaced=training.updates == 1)
 
     # The change from all-reduce to local steps.
 
@@ -366,6 +366,7 @@ class Trainings:
             owner.synchronous = None
             owner.options = stages.options_of_recipe(owner.options)
             owner._earlier_updates += synchronous.updates
+            owner._drop_spent_tokens([synchronous])
             owner._optimizers.clear()
         for optimizer in optimizers:
             for owner in _discovery.owners_of(optimizer):
@@ -443,8 +444,7 @@ class Trainings:
         """Counts steps so that, unlike with `step`, processes agree whatever their optimizers."""
         if self.synchronous is not None:
             return self.synchronous.updates
-        steps = (training.session.comm.progress.engine_steps for training in self.started)
-        return self._earlier_updates + sum(steps)
+        return self._earlier_updates + sum(training.updates for training in self.started)
 
     def has_lost_step(self) -> bool:
         """Whether the script seems to resume from a checkpoint that holds no step."""
@@ -490,10 +490,14 @@ class Trainings:
         checked_count(tokens)
         for training in self.started:
             training.add_tokens(tokens)
-        if self._updates_at_tokens != self.updates:
-            self._updates_at_tokens = self.updates
-            self._tokens = []
+        running = [self.synchronous] if self.synchronous else self.started
+        self._drop_spent_tokens(running)
         self._tokens.append(tokens)
+        self._updates_at_tokens = {training: training.updates for training in running}
+
+    def _drop_spent_tokens(self, trainings: Sequence[Training | SynchronousTraining]) -> None:
+        if any(one.updates > self._updates_at_tokens.get(one, 0) for one in trainings):
+            self._tokens = []
 
     def should_stop(self, requested: bool | Callable[[], object], all_sites: bool) -> bool:
         self.base.check_usable()
