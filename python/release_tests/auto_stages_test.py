@@ -525,6 +525,7 @@ class ResumeTest(unittest.TestCase):
                 state = state_of(resumed)
                 dcp.load(state, checkpoint_id=folder)
                 restore(resumed, state)
+                del state  # Its tensors would not follow the weights, which move at the change.
                 with told(None):
                     assert_same(train(*resumed[:2], range(step, STEPS)), loop.model, 0)
                 resumed.api.close()
