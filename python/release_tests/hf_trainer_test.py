@@ -295,7 +295,9 @@ class TrainerTest(unittest.TestCase):
             (7200, {"mixing.timeout_seconds": 90}, 90),
         ]:
             settings = {"ddp_timeout": of_script}
-            made = trainer(starling.hf.Trainer, "a", settings, method="auto", set=overrides)
+            made = trainer(
+                starling.hf.Trainer, "a", settings, method="methods/diloco", set=overrides
+            )
             made.create_optimizer()
             self.assertEqual(TrainingHandle(made.starling).facts.timeout, expected)
 

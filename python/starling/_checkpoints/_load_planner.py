@@ -150,6 +150,10 @@ class _LoadTarget:
                 for engine_path in self._paths_of_engines(path):
                     self._request_as_stored(engine_path)
                     self._request_optional(engine_path[:-1])
+                    # Their names depend on the wrappers around the model.
+                    if self._stored_below(buffers_path := (*engine_path[:-1], "buffers")):
+                        self._value_at(engine_path[:-1]).setdefault("buffers", {})
+                        self._request_as_stored(buffers_path)
 
     def _paths_of_records(self) -> list[_Path]:
         """Leaves one place of a record that a framework has given to each parameter's name."""
