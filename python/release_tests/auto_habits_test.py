@@ -277,6 +277,14 @@ class FreezingTest(unittest.TestCase):
         return model
 
     @on(2)
+    def test_it_is_refused_inside_join(self):
+        model = net()
+        model[0].requires_grad_(False)
+        loop = started("DataParallel", model)
+        with self.assertRaisesRegex(starling.ConfigError, "inside join"), loop.api.join():
+            train(*loop[:2], after=lambda _: model.requires_grad_(True))
+
+    @on(2)
     def test_all_reduce_trains_as_one_process_would(self):
         expected = net()
         optimizer = apis.adamw(expected)

@@ -332,6 +332,15 @@ class ChangeTest(unittest.TestCase):
                 train(*loop[:2], range(STEPS))
                 assert_same(result_of(loop), expected.model, 0)
 
+    @two_nodes
+    def test_a_view_of_the_weights_follows_them_across_it(self):
+        for api in APIS:
+            loop = started(api, **replaying())
+            views = [parameter.detach() for parameter in loop.model.parameters()]
+            with told(None):
+                train(*loop[:2], range(STEPS))
+            self.assertTrue(all(map(torch.equal, views, loop.model.parameters())))
+
     @on(2)
     def test_nodes_of_one_process(self):
         on_nodes_of(1)
@@ -525,7 +534,6 @@ class ResumeTest(unittest.TestCase):
                 state = state_of(resumed)
                 dcp.load(state, checkpoint_id=folder)
                 restore(resumed, state)
-                del state  # Its tensors would not follow the weights, which move at the change.
                 with told(None):
                     assert_same(train(*resumed[:2], range(step, STEPS)), loop.model, 0)
                 resumed.api.close()

@@ -60,6 +60,7 @@ class Replicas:
         self._tuned_options: dict[str, Any] = {}
         self._script_hook: tuple[object, Callable[..., Any]] | None = None
         self._syncs = True
+        self._has_join_block = False
         self._steps = 0
         self._next_check = 0
 
@@ -77,6 +78,11 @@ class Replicas:
         self._build([parameter.requires_grad for parameter in self.parameters], init_sync)
 
     def _build(self, are_trained: list[bool], init_sync: bool = False) -> None:
+        if self._has_join_block and self.group is not None:
+            raise ConfigError(
+                "the trained parameters have changed inside join(), where a process that has "
+                "finished could not follow; freeze or unfreeze them outside that block"
+            )
         self._are_trained = are_trained
         self.ddp = None  # first, so that its buckets are free
         if self.group is None:
@@ -188,10 +194,12 @@ class Replicas:
         assert ddp is not None and hook is not None
         join = Join([ddp], throw_on_early_termination=throws)
         _torch_internals.replace_join_hook(join, self.join_hook(of_active, at_end))
+        self._has_join_block = True
         try:
             with join:
                 yield
         finally:
+            self._has_join_block = False
             hook.set_join(None)
             _torch_internals.leave_join(ddp)
 

@@ -40,8 +40,8 @@ from starling._stepping._replica_drift import EndReport, ReplicaDriftCheck
 _Loss = TypeVar("_Loss")
 
 
-# The open trainings, oldest first. Their wrappers and optimizers keep them alive.
 _turns = itertools.count(1)
+# The open trainings, oldest first. Their wrappers and optimizers keep them alive.
 _open: "weakref.WeakKeyDictionary[Training, None]" = weakref.WeakKeyDictionary()
 
 

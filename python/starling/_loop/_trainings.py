@@ -180,10 +180,15 @@ class Trainings:
             self.plain_all_reduce = PlainAllReduce(training, self.all_optimizers)
             training.run()
         else:
-            if not base.parameters.is_copy:  # An optimizer of all of them will find them in place.
-                base.parameters.flatten(base.facts.offsets, base.facts.bucket_ends[-1])
-                base.parameters.release_views()
+            self._flatten()
             self._search()
+
+    def _flatten(self) -> None:
+        """Moves the weights to where a method needs them, before the script takes any view."""
+        parameters = self.base.parameters
+        if not parameters.is_copy:
+            parameters.flatten(self.facts.offsets, self.facts.bucket_ends[-1])
+            parameters.release_views()
 
     def _run_base(self) -> Training:
         training = Training(self.base)
@@ -196,7 +201,10 @@ class Trainings:
         assert self.replicas is not None
         self.stages = Stages(Wrapper(self.replicas, self.base))
         self.synchronous = SynchronousTraining(self.stages, self.options, self)
-        self.base.parameters.lay_out(self.base.facts.offsets)
+        self.base.parameters.lay_out(self.facts.offsets)
+        if self.stages.is_replayed or not self.stages.is_on_one_machine:
+            with contextlib.suppress(ConfigError):  # Weights that share memory stay with DDP.
+                self._flatten()
         for root in _hooks.roots_of(self.model):
             self._hooks.append(_torch_internals.before_save(root, _hooks.weakly(self._before_save)))
         if self.only_optimizer is not None:
