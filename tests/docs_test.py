@@ -23,7 +23,7 @@ SENT = "bytes_sent_per_worker"  # in a summary
 # The plug-in that docs/plugins.md has its readers write: only the finished example is there.
 UNWRITTEN = re.compile(r"(?<!docs/example/)late_gossip\b")
 # To stay below it, cut what is repeated or no longer true. Do not squeeze sentences.
-MOST_WORDS = 87_000
+MOST_WORDS = 45_000
 MOST_WORDS_OF_README = 800
 # Programs write most of these pages.
 GENERATED = ("cli", "compatibility", "fields", "leaderboard", "python_reference", "reproductions")

@@ -77,8 +77,8 @@ class StageChooser:
         """Whether it has made its first choice."""
         return not self._review.is_first
 
-    def add(self, times: list[StepTimes]) -> Waits | None:
-        return self._review.add(times)
+    def add(self, times: list[StepTimes], steps: int) -> Waits | None:
+        return self._review.add(times, steps)
 
     def judge(
         self,

@@ -81,8 +81,8 @@ class WaitReview:
         self._slow_windows = 0
         self._slow_ms = 0.0
 
-    def add(self, by_process: list[StepTimes]) -> Waits | None:
-        """Takes the times that the processes have reported in a step, which a GPU's do late."""
+    def add(self, by_process: list[StepTimes], steps: int) -> Waits | None:
+        """Takes a sample that stands for so many `steps`. A GPU's process reports it late."""
         for process, times in enumerate(by_process):
             if times.number:
                 self._incomplete.setdefault(times.number, {})[process] = times
@@ -95,8 +95,8 @@ class WaitReview:
                 self._alone_ms[process].append(max(times.alone_ms, _SHORTEST_STEP_MS))
             step = min(of_step.values(), key=lambda times: times.wait_ms)
             self._window.append(step)
-            self._window_ms += step.period_ms
-            self._run_ms += step.period_ms
+            self._window_ms += steps * step.period_ms
+            self._run_ms += steps * step.period_ms
         self._incomplete = {n: found for n, found in self._incomplete.items() if n > max(complete)}
         return self._first_waits() if self._is_first else self._later_waits()
 

@@ -305,7 +305,12 @@ class ProcessGroupCommunicator(Communicator):
 
     def start_step_sum(self, values: torch.Tensor) -> int:
         """As `start_sum`, for a bucket of DDP's. No call between steps can be taken for it."""
-        return self._collective(self._main.allreduce, values, self._others)
+        if self._timeouts or values.device != self._device or _timeline.recording is not None:
+            return self._collective(self._main.allreduce, values, self._others)
+        # On the host, the general way would cost a small bucket as much as its sum.
+        self._peers.update(self._others)
+        work = self._start(self._others, self._main.allreduce, [values])
+        return self._register(_Exchange([(work, self._others)], [values], []))
 
     def wait_for_step(self, handles: Sequence[int]) -> None:
         """Waits for all buckets of a backward pass, which the watchdog counts as a step."""

@@ -48,8 +48,10 @@ class GradientHook:
         self._in_flight: list[_InFlight] = []
         self._first_bucket: Instant = 0.0
 
-    def set_stage(self, sends_bfloat16: bool, meter: WaitMeter | None) -> None:
+    def set_bfloat16(self, sends_bfloat16: bool) -> None:
         self._sends_bfloat16 = sends_bfloat16
+
+    def set_meter(self, meter: WaitMeter | None) -> None:
         self._meter = meter
 
     def call_before_passes(self, callback: Callable[[], None] | None) -> None:

@@ -12,7 +12,7 @@ from torch.nn.parallel import DistributedDataParallel
 from torch.utils.hooks import RemovableHandle
 
 from starling._base import _torch_internals
-from starling._base._errors import RunError
+from starling._base._errors import ConfigError, RunError
 from starling._comm._communicator import Call, Communicator
 from starling._ddp import _equal_weights
 from starling._ddp._hook import GradientHook

@@ -46,12 +46,15 @@ class WaitMeter:
         self._script_time = ScriptTimeReader(device)
         self._sending_seconds = 0.0
 
-    def restart(self) -> None:
-        """Forgets the steps so far, and stops the script's clock until the next one ends."""
+    def pause(self) -> None:
+        """Stops the script's clock, and measures nothing until the next call of `end_step`."""
         self._last_end = None
         self._reductions = []
-        self._steps.clear()
         self._script_time.stop()
+
+    def restart(self) -> None:
+        self.pause()
+        self._steps.clear()
 
     def now(self) -> Instant:
         return _instants.now(self._device)

@@ -32,9 +32,9 @@ from starling._method.plan._options import Options
 from starling._method.plan._stages import Method, Stage, to_text
 
 _LONGEST_ALL_REDUCE_SECONDS = 20.0  # On a slower link not even the first steps are exact.
-# After the first choice, the processes compare their times at the nearer of these two distances.
-_MS_BETWEEN_REPORTS = 500
-_MOST_STEPS_BETWEEN_REPORTS = 64
+# After the first choice, only one step in the shorter of these two spans is measured.
+_MS_PER_SAMPLE = 500
+_MOST_STEPS_PER_SAMPLE = 32
 
 
 class Wrapper(NamedTuple):
@@ -66,8 +66,8 @@ class Stages:
         self._run_steps = 0
         self._meter = WaitMeter(self._device)
         self.is_measuring = False
-        self._steps_per_report = 1
-        self._unreported_steps = 0
+        self._steps_per_sample = 1
+        self._steps_to_sample = 1
         self._host_comm: ProcessGroupCommunicator | None = None
         self._report = StageReport(base.mesh.workers, str(asked.method), base.mesh.is_first)
         self._chooser = StageChooser(base.mesh.workers, self._report)
@@ -130,14 +130,20 @@ class Stages:
         may_choose = self._keeps_looking or not self._chooser.has_chosen
         has_choice = method.is_all_reduce and self.base.mesh.workers > 1 and not self.is_replayed
         self.is_measuring = has_choice and may_choose and self.runs_hooks
-        self.restart_meter()
         self.hooks = [replicas.hook for replicas, _ in self.wrappers if replicas.hook]
         for hook in self.hooks:
-            hook.set_stage(method is Method.BFLOAT16, self._meter if self.is_measuring else None)
+            hook.set_bfloat16(method is Method.BFLOAT16)
+        self.restart_meter()
 
     def restart_meter(self) -> None:
         self._meter.restart()
-        self._unreported_steps = 0
+        self._steps_per_sample = 1
+        self._steps_to_sample = 1
+        self._time_hooks(self.is_measuring)
+
+    def _time_hooks(self, is_on: bool) -> None:
+        for hook in self.hooks:
+            hook.set_meter(self._meter if is_on else None)
 
     def restore(self, entries: list[Stage], step: int) -> None:
         """Takes a checkpoint's stages, or those of the history up to `step`."""
@@ -177,42 +183,48 @@ class Stages:
 
     def measure(self, steps: int, find_obstacle: Callable[[], str]) -> None:
         """Follows a step that all processes have made, after which the run has made `steps`."""
-        self._meter.end_step()
-        self._unreported_steps += 1
-        if self._unreported_steps < self._steps_per_report:
+        self._steps_to_sample -= 1
+        if self._steps_to_sample > 1:
             return
-        for times in self._gather_times():
-            if (waits := self._chooser.add(times)) is None:
-                continue
+        self._meter.end_step()
+        if self._steps_to_sample == 1:  # That was the begin of the sample.
+            self._time_hooks(True)
+            return
+        times = self._gather_times()
+        if (waits := self._chooser.add(times, self._steps_per_sample)) is not None:
             running = self.current.method
             job = self._describe_job()
 
-            def probe(size: float, ms: float, job: StageJob = job) -> Findings:
+            def probe(size: float, ms: float) -> Findings:
                 return self._probe(size, ms, len(job.bucket_bytes), find_obstacle())
 
             method = self._chooser.judge(waits, job, running, steps, probe)
-            if self._chooser.has_chosen:
-                steps_in_time = int(_MS_BETWEEN_REPORTS / (waits.compute_ms + waits.wait_ms))
-                self._steps_per_report = min(max(steps_in_time, 1), _MOST_STEPS_BETWEEN_REPORTS)
             if method is not running:
                 self._begin(method, steps)
                 return
-            if self._chooser.has_chosen and not self._keeps_looking:
-                self._set_hooks()
-                return
+        self._plan_sample(max(one.period_ms for one in times))
 
-    def _gather_times(self) -> list[list[StepTimes]]:
-        """Returns the times by step and process. They travel between the hosts, past the GPUs."""
-        own = [self._meter.take_oldest() for _ in range(self._unreported_steps)]
-        self._unreported_steps = 0
+    def _plan_sample(self, period_ms: float) -> None:
+        if self._chooser.has_chosen and not self._keeps_looking:
+            self._set_hooks()
+            return
+        if self._chooser.has_chosen and period_ms > 0:  # A GPU may not have made the step yet.
+            steps = int(_MS_PER_SAMPLE / period_ms)
+            self._steps_per_sample = min(max(steps, 1), _MOST_STEPS_PER_SAMPLE)
+        self._steps_to_sample = self._steps_per_sample
+        if self._steps_per_sample > 1:
+            self._meter.pause()
+            self._time_hooks(False)
+
+    def _gather_times(self) -> list[StepTimes]:
+        """Returns each process's times. They travel between the hosts, past the GPUs."""
         comm = self.base.comm
         assert isinstance(comm, ProcessGroupCommunicator)
         if comm.orders_streams:
             comm = self._host_comm = self._host_comm or self._connect(None, torch.device("cpu"))
+        own = torch.tensor(self._meter.take_oldest(), dtype=torch.float64, device="cpu")
         with comm.progress.calling("step()"):
-            table = comm.gather(torch.tensor(own, dtype=torch.float64, device="cpu").view(-1))
-        by_step = table.view(len(table), len(own), -1).transpose(0, 1).tolist()
-        return [[StepTimes(*times) for times in of_step] for of_step in by_step]
+            return [StepTimes(*row) for row in comm.gather(own).tolist()]
 
     def _connect(
         self, among: "dist.ProcessGroup | None", sends_from: torch.device
@@ -297,7 +309,7 @@ class Stages:
         """Moves the change to `step`, if the run has gone back to before it."""
         if step < self.current.at_step:
             earlier = [one for one in self.entries if one.at_step < step]
-            self.entries = [*earlier, self.current._replace(at_step=step)]
+            self.entries = [*earlier, Stage(step, self.current.method, self.current.offloads)]
 
     def record_at(self, step: int) -> dict[str, str]:
         """Returns what a training of the recipe saves of the stages."""

@@ -37,6 +37,7 @@ sys.modules["transformers.trainer_utils"] = mock.MagicMock()
 _STRATEGIES = types.SimpleNamespace(DDPStrategy=object, ParallelStrategy=object)
 sys.modules["lightning.pytorch"] = mock.MagicMock(__name__="lightning", strategies=_STRATEGIES)
 sys.modules["lightning"] = mock.MagicMock(pytorch=sys.modules["lightning.pytorch"])
+sys.modules["lightning.pytorch.overrides.distributed"] = mock.MagicMock()
 for _half in "fabric", "pytorch":
     sys.modules[f"lightning.{_half}.strategies"] = _STRATEGIES
 sys.modules.setdefault("torch.distributed.device_mesh", mock.MagicMock())  # It needs torch 2.2.
