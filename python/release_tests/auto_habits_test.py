@@ -256,6 +256,14 @@ class AllowedTest(unittest.TestCase):
         assert_same(bias, expected, 0)
 
     @on(2)
+    def test_the_average_finds_one_weight_that_differs(self):
+        loop = started("DataParallel")
+        train(*loop[:2], range(3))
+        max(loop.model.parameters(), key=torch.numel).data[0, 1] += dist.get_rank()
+        with self.assertRaisesRegex(starling.RunError, "the weights differ"):
+            loop.api.average()
+
+    @on(2)
     def test_a_model_that_is_frozen_at_the_end_has_an_average(self):
         loop = started("DataParallel")
         train(*loop[:2], range(3)).requires_grad_(False)

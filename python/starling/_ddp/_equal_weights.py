@@ -10,6 +10,7 @@ from starling._base._errors import RunError
 from starling._base.gpu import _device
 from starling._base.gpu._pieces import on_host, pieces
 from starling._comm._communicator import Call, Communicator
+from starling._model._parameters import checksum
 
 _STEPS_BETWEEN_CHECKS = 128
 _SAMPLES_PER_TENSOR = 64
@@ -35,8 +36,8 @@ def next_check(steps: int) -> int:
     return steps + min(steps, _STEPS_BETWEEN_CHECKS)
 
 
-def _digest(weights: Sequence[torch.Tensor]) -> int:
-    """Hashes a sample of each tensor, since whatever parts the processes moves most weights."""
+def _digest(weights: Sequence[torch.Tensor], reads_all: bool) -> int:
+    """Hashes a sample of each tensor, since most causes of a difference move most weights."""
     if not weights:
         return 0
     samples = []
@@ -44,7 +45,10 @@ def _digest(weights: Sequence[torch.Tensor]) -> int:
         count = min(tensor.numel(), _SAMPLES_PER_TENSOR)
         samples.append(tensor.as_strided([count], [tensor.numel() // count]))
     values = torch.cat(samples).nan_to_num_().view(torch.uint8).cpu().numpy()
-    return int.from_bytes(hashlib.sha256(values.tobytes()).digest()[:7], "little")
+    digest = hashlib.sha256(values.tobytes())
+    if reads_all:
+        digest.update(repr([checksum(one) for one in weights if not one.is_complex()]).encode())
+    return int.from_bytes(digest.digest()[:7], "little")
 
 
 def _take_if_close(comm: Communicator, weights: Sequence[torch.Tensor]) -> bool:
@@ -61,11 +65,14 @@ def _take_if_close(comm: Communicator, weights: Sequence[torch.Tensor]) -> bool:
 
 
 def check(
-    comm: Communicator, parameters: Sequence[torch.Tensor], were_averaged: bool = True
+    comm: Communicator,
+    parameters: Sequence[torch.Tensor],
+    were_averaged: bool,
+    reads_all: bool = False,
 ) -> None:
     """Raises in all processes unless they have equal `parameters`. It is a collective call."""
     weights = [parameter.data for parameter in parameters if parameter.numel()]
-    rows = comm.checked_barrier(Call.EQUAL_WEIGHTS, _digest(weights), were_averaged)
+    rows = comm.checked_barrier(Call.EQUAL_WEIGHTS, _digest(weights, reads_all), were_averaged)
     digests, averaged = zip(*rows, strict=True)
     if len(set(digests)) > 1 and not _take_if_close(comm, weights):
         cause = _OF_ANY_CAUSE if all(averaged) else _AFTER_LOCAL_GRADIENTS

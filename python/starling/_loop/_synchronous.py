@@ -406,12 +406,12 @@ class SynchronousTraining:
             with stages.base.abort_on_error(), script_clock.stopped():
                 stages.measure(self.steps_made, self._find_obstacle)
 
-    def _check_weights(self, were_averaged: bool = True) -> None:
+    def _check_weights(self, were_averaged: bool = True, reads_all: bool = False) -> None:
         base = self.stages.base
         if self._are_all_active and base.mesh.workers > 1:
             self.settle()
             with base.abort_on_error(), script_clock.stopped():
-                _equal_weights.check(base.comm, self._parameters(), were_averaged)
+                _equal_weights.check(base.comm, self._parameters(), were_averaged, reads_all)
 
     def skip_step(self) -> None:
         self.settle()
@@ -430,14 +430,14 @@ class SynchronousTraining:
 
     def end_with_average(self) -> None:
         if not self._is_average:
-            self._check_weights()
+            self._check_weights(reads_all=True)
 
     def _equalize_buffers(self) -> list[tuple[torch.Tensor, torch.Tensor]]:
         """Returns the buffers that DDP leaves to each process, with their earlier values."""
         self.stages.base.check_usable()
         for replicas, _ in self.stages.wrappers:
             replicas.share_buffers()
-        self._check_weights()
+        self._check_weights(reads_all=True)
         own = []
         for replicas, base in self.stages.wrappers:
             if not base.options.broadcast_buffers:
