@@ -29,6 +29,7 @@ from starling._loop._stop import Stop
 from starling._loop._synchronous import SynchronousTraining
 from starling._loop._training import Training
 from starling._method import _checks
+from starling._method.engine._schedule import read_choices
 from starling._method.engine._session import Session
 from starling._method.engine._tokens import checked_count
 from starling._method.plan._auto_request import begins_as_ddp
@@ -149,6 +150,8 @@ class Trainings:
         self._tokens: list[float] = []
         self._updates_at_tokens: dict[Training | SynchronousTraining, int] = {}
         self._checkpoint_checksums: list[float] | None = None
+        if (choices := base.plan.asked.recorded_choices) is not None:
+            read_choices(choices)  # It refuses a damaged history long before a training would.
         _loader_workers.protect()
         _show_notes(base)
         _make_way_for(base)
@@ -520,21 +523,22 @@ class Trainings:
                 training.after_stop()
         return is_due
 
+    def join(self, throws: bool, of_active: bool) -> contextlib.AbstractContextManager[None]:
+        join = Join(self.base, lambda: [one.mode for one in self.started], throws, of_active)
+        return self._joining(join, throws, of_active)
+
     @contextlib.contextmanager
-    def join(self, throws: bool, of_active: bool) -> Iterator[None]:
+    def _joining(self, join: Join, throws: bool, of_active: bool) -> Iterator[None]:
         if self.synchronous is not None:
             self._search_thoroughly()
             self.follow_stage(may_communicate=True)
-        if self.synchronous is not None:
-            assert self.replicas is not None
+        if self.synchronous is not None and self.replicas is not None:
             with self.replicas.join(throws, of_active, self.synchronous.after_join):
                 yield
         else:
-            self._join = Join(
-                self.base, lambda: [one.mode for one in self.started], throws, of_active
-            )
+            self._join = join
             try:
-                with self._join.entered():
+                with join.entered():
                     yield
             finally:
                 self._join = None
