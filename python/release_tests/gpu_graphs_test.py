@@ -1,5 +1,6 @@
 """CUDA graphs, which the emulator replays on the addresses of their capture."""
 
+import os
 import unittest
 
 import gpus  # noqa: F401
@@ -10,6 +11,8 @@ import torch
 import torch.distributed as dist
 from apis import told
 from workers import assert_same, loss, net, on, train
+
+DILOCO = "methods/diloco"
 
 
 def capturing():
@@ -80,56 +83,59 @@ class CapturedStepTest(unittest.TestCase):
 class GraphedModuleTest(unittest.TestCase):
     @on(2)
     def test_it_is_refused_in_place_of_its_first_replay_after_the_weights_have_moved(self):
-        for method in "methods/diloco", "auto":
-            module = net()
-            make_graphed(module[0])
-            with self.assertRaisesRegex(starling.RunError, "module 0 is a CUDA graph"):
-                started(module, method)
+        module = net()
+        make_graphed(module[0])
+        with self.assertRaisesRegex(starling.RunError, "module 0 is a CUDA graph"):
+            started(module, DILOCO)
 
     @on(2)
     def test_one_that_is_graphed_in_the_other_mode_trains_until_that_mode_runs(self):
-        for method in "methods/diloco", "auto":
-            module = net().eval()
-            make_graphed(module[0])
-            model, _ = started(module.train(), method)
-            assert_same(model, started(net(), method)[0], 0)
-            with self.assertRaisesRegex(starling.RunError, "module 0 is a CUDA graph"):
-                loss(model.eval(), 2)
+        module = net().eval()
+        make_graphed(module[0])
+        model, _ = started(module.train(), DILOCO)
+        assert_same(model, started(net(), DILOCO)[0], 0)
+        with self.assertRaisesRegex(starling.RunError, "module 0 is a CUDA graph"):
+            loss(model.eval(), 2)
 
     @on(1)
     def test_one_that_is_graphed_in_both_modes_is_refused_in_both(self):
         module = net()
         for mode in True, False:
             make_graphed(module[0].train(mode))
-        model = starling.DataParallel(module, method="methods/diloco")
+        model = starling.DataParallel(module, method=DILOCO)
         for mode in True, False:
             with self.assertRaisesRegex(starling.RunError, "module 0 is a CUDA graph"):
                 loss(model.train(mode), 0)
 
     @on(2)
     def test_one_whose_replay_cannot_be_found_is_refused_before_its_weights_move(self):
-        for method in "methods/diloco", "auto":
-            module = net()
-            mark_as_graphed(module[0])
-            addresses = [parameter.data_ptr() for parameter in module.parameters()]
-            with self.assertRaisesRegex(starling.Error, "module 0 is a CUDA graph"):
-                started(module, method)
-            self.assertEqual([p.data_ptr() for p in module.parameters()], addresses)
+        module = net()
+        mark_as_graphed(module[0])
+        addresses = [parameter.data_ptr() for parameter in module.parameters()]
+        with self.assertRaisesRegex(starling.Error, "module 0 is a CUDA graph"):
+            started(module, DILOCO)
+        self.assertEqual([p.data_ptr() for p in module.parameters()], addresses)
 
     @on(2)
     def test_one_that_is_graphed_later_trains_as_it_does_without_a_graph(self):
-        for method in "methods/diloco", "auto":
-            models = []
-            for is_graphed in True, False:
-                module = net()
-                model = starling.DataParallel(module, method=method)
-                optimizer = torch.optim.SGD(model.parameters(), 0.01)
-                if is_graphed:
-                    make_graphed(module[0])
-                train(model, optimizer, range(12))
-                model.average()
-                models.append(model)
-            assert_same(*models, 0)
+        models = []
+        for is_graphed in True, False:
+            module = net()
+            model = starling.DataParallel(module, method=DILOCO)
+            optimizer = torch.optim.SGD(model.parameters(), 0.01)
+            if is_graphed:
+                make_graphed(module[0])
+            train(model, optimizer, range(12))
+            model.average()
+            models.append(model)
+        assert_same(*models, 0)
+
+    @on(2)
+    def test_under_auto_one_is_graphed_before_wrapping_as_under_ddp(self):
+        os.environ["LOCAL_WORLD_SIZE"] = "1"  # Between nodes the weights would move.
+        module = net()
+        make_graphed(module[0])
+        assert_same(started(module, "auto")[0], started(net(), "auto")[0], 0)
 
 
 if __name__ == "__main__":

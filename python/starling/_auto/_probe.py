@@ -45,10 +45,10 @@ class Probe:
     def _time_once(self, comm: Communicator, values: torch.Tensor) -> float:
         """Returns the shortest time of any process. The others have also waited for the last."""
         _device.synchronize(self._device)
-        begin = time.perf_counter_ns()
+        begin = time.perf_counter()
         comm.sum(values)
         _device.synchronize(self._device)
-        rows = self._job.checked_barrier(Call.PROBE, time.perf_counter_ns() - begin)
+        rows = self._job.checked_barrier(Call.PROBE, math.ceil(1e9 * (time.perf_counter() - begin)))
         return min(nanoseconds for (nanoseconds,) in rows) / 1e6
 
     def _best_ms(self, comm: Communicator, values: torch.Tensor) -> float:

@@ -23,6 +23,7 @@ from starling._loop import _abandoned, _discovery, _initial_model, _training
 from starling._loop._ddp_arguments import process_group_of
 from starling._loop._discovery import PendingTraining
 from starling._loop._joint_training import JointTraining
+from starling._loop._obstacles import why_weights_stay
 from starling._loop._plain_all_reduce import PlainAllReduce, warn_of_unwrapped_parameters
 from starling._loop._stages import Stages, Wrapper
 from starling._loop._stop import Stop
@@ -206,7 +207,7 @@ class Trainings:
         self.synchronous = SynchronousTraining(self.stages, self.options, self)
         self.base.parameters.lay_out(self.facts.offsets)
         if self.stages.is_replayed or not self.stages.is_on_one_machine:
-            with contextlib.suppress(ConfigError):  # Weights that share memory stay with DDP.
+            if not why_weights_stay(self.base.parameters):
                 self._flatten()
         for root in _hooks.roots_of(self.model):
             self._hooks.append(_torch_internals.before_save(root, _hooks.weakly(self._before_save)))
