@@ -1,6 +1,7 @@
 """What a torch without FSDP2 needs to continue from the state of an FSDP2 group."""
 
 import pickle
+import types
 from unittest import mock
 
 import torch
@@ -28,7 +29,9 @@ class _Gather(torch.autograd.Function):
 
 def _as_shard(whole, group):
     own = nn.Parameter(whole.data.chunk(group.size())[group.rank()].clone())
-    own.to_local, own.device_mesh = lambda: own.data, group
+    ranks = dist.distributed_c10d.get_process_group_ranks(group)
+    own.to_local = lambda: own.data
+    own.device_mesh = types.SimpleNamespace(mesh=torch.tensor(ranks))
     return own
 
 
