@@ -20,8 +20,8 @@ constexpr double kRoundingOffset = 0.25;
 
 constexpr int64_t kFewestMixings = 4;  // in a run whose length is known
 
-// Nothing hides the four exchanges of the first measurement, or the final average of five bits.
-constexpr double kExchangesAtEdges = 9;
+// Nothing hides the four exchanges of the first measurement, or the final average of four bits.
+constexpr double kExchangesAtEdges = 8;
 
 // A job with its method, and the limits of the interval.
 struct IntervalProblem {

@@ -22,10 +22,11 @@ struct JobMeasurement {
   // share of the model. The defaults are eight equal buckets, after a forward pass of a third.
   double overlap_share = 7.0 / 12;
   double last_bucket_share = 1.0 / 8;
+  int64_t buckets = 8;
+  bool may_merge_buckets = true;  // unless the script has named their size
 
-  // The time of an all-reduce in bfloat16, and of one inside each node, over that of the exact one
-  // among all processes. The defaults hold where the links between the nodes decide.
-  double bfloat16_time_share = 0.5;
+  // The time of an all-reduce inside each node, over that of one among all processes. The default
+  // holds where the links between the nodes decide.
   double node_time_share = 0;
 
   // How long an exchange stays in the background before the script itself waits for it, as one does
@@ -39,6 +40,9 @@ struct JobMeasurement {
   // all-reduce, whose traffic needs processor time. Both matter where a CPU trains.
   double overhead_ms = 0;
   double all_reduce_work_ms = 0;
+
+  // What a quantized all-reduce was measured to take beyond its prediction. It may be negative.
+  double quantized_excess_ms = 0;
 
   double FastestStepMs() const;
   double SlowestStepMs() const;

@@ -14,8 +14,11 @@
 
 namespace starling {
 
-// Another method replaces the running one if it needs at most this share of its time for a loss.
-inline constexpr double kMostTimeOfSuccessor = 0.9;
+// Another all-reduce replaces the exact one if it needs at most this share of its time for a loss.
+inline constexpr double kMostTimeOfNarrower = 0.95;
+
+// Local steps replace all-reduce if they need at most this share of the time of any width.
+inline constexpr double kMostTimeOfLocalSteps = 0.9;
 
 // What a method would make of a job.
 struct MethodPrediction {
@@ -26,6 +29,12 @@ struct MethodPrediction {
   double speedup = 0;
   bool is_extrapolated = false;             // The job has more workers than were ever measured.
   std::optional<IntervalChoice> timetable;  // of a method that makes local steps
+
+  // These are of an all-reduce.
+  double wait_ms = 0;
+  double work_ms = 0;
+  int bits = 0;          // if it is quantized
+  double bucket_mb = 0;  // in MiB, if it wants larger buckets than the job has
 };
 
 // A candidate knows its method's traffic, its processor time, and what its step is worth.
@@ -46,12 +55,15 @@ struct ModelSize {
   bool on_gpu = false;
 };
 
+// The all-reduce of comm/two_stage_all_reduce.h, with the best number of buckets.
+MethodCandidate QuantizedCandidate(int bits, const ModelSize& model);
+
 inline constexpr char kExactMethod[] = "all-reduce";
 inline constexpr char kBfloat16Method[] = "all-reduce in bfloat16";
 inline constexpr char kRecipeMethod[] = "local steps";
 
-// Returns those of method="auto" in one job, in the order in which it may pass through them. It
-// estimates their processor time, and takes only the fragments from `recipe`.
+// Returns those of method="auto" in one job, from the exact all-reduce to the narrowest, and then
+// local steps. It estimates their processor time, and takes only the fragments from `recipe`.
 std::vector<MethodCandidate> CandidatesOfAuto(const JobMeasurement& job, const ModelSize& model,
                                               LocalSteps recipe);
 
@@ -61,10 +73,10 @@ struct MethodChoice {
   int chosen = 0;
 };
 
-// The first candidate is the running one. Each further one is less exact or less certain, so it
-// wins only if it is clearly sooner at a loss than the winner among those before it.
-MethodChoice ChooseMethod(const JobMeasurement& job,
-                          const std::vector<MethodCandidate>& candidates);
+// The candidates are in the order of CandidatesOfAuto. An all-reduce that is `running` and not
+// exact stays unless another is clearly better, so that noise does not change it back and forth.
+MethodChoice ChooseMethod(const JobMeasurement& job, const std::vector<MethodCandidate>& candidates,
+                          int running = 0);
 
 }  // namespace starling
 

@@ -1,6 +1,7 @@
 #include "cluster/method_choice.h"
 
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "cluster/closed_forms.h"
@@ -40,11 +41,12 @@ std::string MethodAt(int nodes, int gpus, double gbps) {
   return Winner(job, CandidatesFor(job)).method;
 }
 
-MethodCandidate WithSpeedup(double speedup) {
-  return [speedup](const JobMeasurement&) {
+MethodCandidate WithSpeedup(double speedup, bool is_local = false) {
+  return [=](const JobMeasurement&) {
     MethodPrediction prediction;
     prediction.method = "fake";
     prediction.speedup = speedup;
+    if (is_local) prediction.timetable.emplace();
     return prediction;
   };
 }
@@ -52,36 +54,71 @@ MethodCandidate WithSpeedup(double speedup) {
 TEST(MethodChoice, FollowsTheLink) {
   EXPECT_EQ(MethodAt(4, 4, 100), kExactMethod);
   EXPECT_EQ(MethodAt(4, 4, 40), kBfloat16Method);
-  EXPECT_EQ(MethodAt(4, 4, 1), kRecipeMethod);
+  EXPECT_EQ(MethodAt(16, 1, 8), "all-reduce in 4 bits");
+  EXPECT_EQ(MethodAt(4, 4, 0.1), kRecipeMethod);
 }
 
 TEST(MethodChoice, StaysExactOnOneNode) { EXPECT_EQ(MethodAt(1, 8, 1), kExactMethod); }
 
 TEST(MethodChoice, OffersNoBfloat16ToA16BitModel) {
-  EXPECT_EQ(CandidatesFor(NodesAt(2, 2, 10), 2).size(), 2);
+  const JobMeasurement job = NodesAt(2, 2, 10);
+  EXPECT_EQ(CandidatesFor(job, 2)[1](job).bits, 8);
 }
 
-TEST(MethodChoice, AFurtherCandidateWinsOnlyIfItIsATenthSooner) {
-  const JobMeasurement job = NodesAt(2, 8, 400);
-  std::vector<MethodCandidate> candidates = CandidatesFor(job);
-  const double exact = candidates[0](job).speedup;
-  candidates.push_back(WithSpeedup(exact / 0.91));
-  EXPECT_EQ(Winner(job, candidates).method, kExactMethod);
-  candidates.back() = WithSpeedup(exact / 0.89);
-  EXPECT_EQ(Winner(job, candidates).method, "fake");
+int ChosenOf(const std::vector<double>& widths, double local_steps, int running = 0) {
+  std::vector<MethodCandidate> candidates;
+  candidates.reserve(widths.size() + 1);
+  for (const double speedup : widths) candidates.push_back(WithSpeedup(speedup));
+  candidates.push_back(WithSpeedup(local_steps, /*is_local=*/true));
+  return ChooseMethod(NodesAt(2, 8, 400), candidates, running).chosen;
 }
 
-TEST(MethodChoice, ItMustAlsoBeATenthSoonerThanAnEarlierWinner) {
-  const JobMeasurement job = NodesAt(2, 8, 400);
-  EXPECT_EQ(ChooseMethod(job, {WithSpeedup(1), WithSpeedup(1.2), WithSpeedup(1.3)}).chosen, 1);
-  EXPECT_EQ(ChooseMethod(job, {WithSpeedup(1), WithSpeedup(1.05), WithSpeedup(1.12)}).chosen, 2);
+TEST(MethodChoice, StaysExactUnlessAWidthIsATwentiethSooner) {
+  EXPECT_EQ(ChosenOf({0.96, 1}, 0), 0);
+  EXPECT_EQ(ChosenOf({0.94, 1}, 0), 1);
+  EXPECT_EQ(ChosenOf({0.94, 0.96, 1, 1.005, 0.9}, 0), 2);
+}
+
+TEST(MethodChoice, LocalStepsMustBeATenthSoonerThanEveryWidth) {
+  EXPECT_EQ(ChosenOf({0.5, 0.91, 0.6}, 1), 1);
+  EXPECT_EQ(ChosenOf({0.5, 0.89, 0.6}, 1), 3);
+  EXPECT_EQ(ChosenOf({0.89, 0.91}, 1), 0);
+}
+
+TEST(MethodChoice, ARunningWidthStaysUntilAnotherIsClearlyBetter) {
+  EXPECT_EQ(ChosenOf({0.5, 1, 0.98}, 0, /*running=*/2), 2);
+  EXPECT_EQ(ChosenOf({0.5, 1, 0.97}, 0, /*running=*/2), 1);
+  EXPECT_EQ(ChosenOf({0.96, 1}, 0, /*running=*/1), 1);
+  EXPECT_EQ(ChosenOf({0.98, 1}, 0, /*running=*/1), 0);
+}
+
+TEST(MethodChoice, ASlowerLinkNeverGetsMoreBitsOrFewerBuckets) {
+  JobMeasurement job = NodesAt(2, 1, 1);
+  job.step_ms.assign(2, 20);
+  job.model_mb = 4;
+  const ModelSize model{1e6, 4, 0.13, false};
+  std::vector<MethodCandidate> widths = CandidatesOfAuto(job, model, {});
+  widths.pop_back();
+  int bits = 8;
+  double bucket_mb = 4;
+  for (job.ms_per_mb = 8; job.ms_per_mb < 300; job.ms_per_mb *= 1.5) {
+    const int next_bits = Winner(job, widths).bits;
+    const double next_bucket_mb = QuantizedCandidate(4, model)(job).bucket_mb;
+    EXPECT_LE(next_bits, std::exchange(bits, next_bits));
+    EXPECT_LE(next_bucket_mb, std::exchange(bucket_mb, next_bucket_mb));
+  }
+  EXPECT_LT(bits, 4);
+  job.ms_per_mb = 4;
+  EXPECT_GT(QuantizedCandidate(4, model)(job).bucket_mb, 1);
+  job.may_merge_buckets = false;
+  EXPECT_EQ(QuantizedCandidate(4, model)(job).bucket_mb, 0);
 }
 
 TEST(MethodChoice, AWaitInsideTheNodesCountsAgainstLocalSteps) {
-  JobMeasurement job = NodesAt(2, 4, 1);
+  JobMeasurement job = NodesAt(2, 4, 0.1);
+  EXPECT_EQ(Winner(job, CandidatesFor(job)).method, kRecipeMethod);
   job.node_time_share = 0.95;
-  job.bfloat16_time_share = 1;
-  EXPECT_EQ(Winner(job, CandidatesFor(job)).method, kExactMethod);
+  EXPECT_NE(Winner(job, CandidatesFor(job)).method, kRecipeMethod);
 }
 
 TEST(MethodChoice, OverheadSlowsEveryMethodButNotOneProcessAlone) {
@@ -93,7 +130,8 @@ TEST(MethodChoice, OverheadSlowsEveryMethodButNotOneProcessAlone) {
   for (size_t method = 0; method < candidates.size(); ++method) {
     const MethodPrediction& slowed = with.predictions[method];
     EXPECT_NEAR(slowed.goodput, 178 / slowed.step_ms, 1e-12) << slowed.method;
-    EXPECT_NEAR(slowed.speedup / without.predictions[method].speedup, 0.5, 0.05) << slowed.method;
+    const MethodPrediction& fast = without.predictions[method];
+    EXPECT_NEAR(slowed.speedup / fast.speedup, fast.step_ms / (fast.step_ms + 178), 0.05);
   }
 }
 
@@ -112,23 +150,22 @@ TEST(MethodChoice, LocalStepsSaveTheWorkOfAllReduceUnlessTheNodesNeedIt) {
 }
 
 TEST(MethodChoice, ANodeHasThePaceOfItsSlowestProcess) {
-  JobMeasurement job = NodesAt(2, 4, 1);
-  const MethodPrediction equal = Winner(job, CandidatesFor(job));
+  JobMeasurement job = NodesAt(2, 4, 100);
+  const MethodPrediction equal = CandidatesFor(job).back()(job);
   job.step_ms[1] = 2 * 178;
-  const MethodPrediction unequal = Winner(job, CandidatesFor(job));
+  const MethodPrediction unequal = CandidatesFor(job).back()(job);
   EXPECT_GT(unequal.step_ms, 2 * 178);
   EXPECT_LT(unequal.speedup, 0.6 * equal.speedup);
 }
 
-TEST(MethodChoice, MoreNodesBearALongerWaitBeforeTheyTakeTheRecipe) {
+TEST(MethodChoice, ManyNodesBearALongWaitBeforeTheyTakeTheRecipe) {
   const auto method_at_wait = [](int nodes, double wait_in_steps) {
     JobMeasurement job = NodesAt(nodes, 1, 1);
     job.ms_per_mb = job.MsPerMbFromWait(wait_in_steps * 178, 1);
     return Winner(job, CandidatesFor(job, /*item_bytes=*/2)).method;
   };
-  EXPECT_EQ(method_at_wait(4, 0.6), kRecipeMethod);
-  EXPECT_EQ(method_at_wait(16, 0.6), kExactMethod);
-  EXPECT_EQ(method_at_wait(16, 2), kRecipeMethod);
+  EXPECT_NE(method_at_wait(16, 2), kRecipeMethod);
+  EXPECT_EQ(method_at_wait(16, 60), kRecipeMethod);
 }
 
 TEST(MethodChoice, SaysWhenItExtrapolates) {

@@ -48,6 +48,18 @@ constexpr double kFixedOverhead = 0.06;
 constexpr double kOverheadPerShareOfRun = 7.5;
 constexpr double kAllReduceExponent = 0.97;
 
+// A quantized step over an exact one, for 2, 4, 8 and 16 nodes of one worker (README.md).
+struct WidthRow {
+  int bits;
+  double worth[4];
+};
+constexpr WidthRow kWidthTable[] = {
+    {8, {1, 1, 1, 1}},
+    {4, {0.99, 0.98, 0.96, 0.95}},
+    {3, {0.96, 0.95, 0.91, 0.89}},
+    {2, {0.91, 0.85, 0.79, 0.73}},
+};
+
 // Is linear in the logarithm of the interval, also beyond the last row.
 double ExponentAt(double interval) {
   const SpeedupRow* upper = std::begin(kSpeedupTable) + 1;
@@ -103,5 +115,17 @@ SpeedupRange RangeOfSpeedup(double expected, double workers, double goodput) {
 }
 
 double StepSpeedupOfAllReduce(double workers) { return std::pow(workers, kAllReduceExponent); }
+
+double WorthOfBits(int bits, double workers, double nodes) {
+  const WidthRow* row = std::begin(kWidthTable);
+  while (row->bits > bits && row + 1 != std::end(kWidthTable)) ++row;
+  // Beyond the table, each doubling of the workers costs the same factor as the last one.
+  const double column = std::max(std::log2(workers) - 1, 0.0);
+  const auto lower = std::min(static_cast<size_t>(column), std::size(row->worth) - 2);
+  const double factor = row->worth[lower + 1] / row->worth[lower];
+  const double worth = row->worth[lower] * std::pow(factor, column - static_cast<double>(lower));
+  // Two nodes round only once.
+  return nodes > 2 ? worth : std::min(row->worth[0], std::sqrt(worth));
+}
 
 }  // namespace starling

@@ -16,6 +16,10 @@ double StepSpeedup(double workers, int64_t interval, int64_t delay, int64_t run_
 
 double StepSpeedupOfAllReduce(double workers);
 
+// Returns the share of that which is left if gradients travel between the nodes in 8, 4, 3 or 2
+// bits.
+double WorthOfBits(int bits, double workers, double nodes);
+
 // Where the speed-up of another task may lie, if its learning rate suits all workers' batch.
 struct SpeedupRange {
   double low = 0;

@@ -11,6 +11,7 @@ BACKEND_PLUGINS = [
 COMPRESSOR_PLUGINS = [
     "//comm/compressors/bins",
     "//comm/compressors/dct",
+    "//comm/compressors/hadamard",
     "//comm/compressors/quantize",
     "//comm/compressors/random_k",
     "//comm/compressors/sign",

@@ -101,6 +101,7 @@ def compressed(task: Task, *knobs: Knob) -> tuple[Row, ...]:
             knobs=knobs,
             set=(f"algorithm.config.start_step={task.steps // 100}",),
         ),
+        Row("quantized_allreduce", price="4 bits", knobs=knobs),
         Row("qsgd", price="4 bits", knobs=knobs),
         Row("ef_sign_sgd", price="1 bit", knobs=knobs),
         Row("top_k_sgd", price="1 %", knobs=knobs),

@@ -148,7 +148,12 @@ starling_library(
 
 starling_library(
     name = "evaluation_traffic",
-    deps = [":mixing_plan", "//core:layout", "//experiments/plan/pipeline:stages"],
+    deps = [
+        ":mixing_plan",
+        "//core:layout",
+        "//experiments/plan/pipeline:stages",
+        "//optim:two_stage_average",
+    ],
 )
 
 starling_library(

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_format.h"
 #include "experiments/plan/pipeline/stages.h"
+#include "optim/two_stage_average.h"
 
 namespace starling {
 namespace {
@@ -27,8 +28,9 @@ double MessageBytes(const MixingPlan& plan, const Layout& layout) {
 
 // Returns how many such messages a worker sends in a mixing, on average.
 double Messages(const MixingPlan& plan, int workers) {
-  const bool all_gathers = (plan.compressor != nullptr && !plan.compressor->summable()) ||
-                           plan.facts.exchange.groups_as_edges;
+  const bool all_gathers =
+      AllGathersMessages(plan.facts, plan.compressor.get(), plan.config.mixing().memory()) ||
+      plan.facts.exchange.groups_as_edges;
   const auto in_group = [&](double members) {
     return all_gathers ? members - 1 : AllReduceFactor(members);
   };

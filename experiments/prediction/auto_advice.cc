@@ -113,6 +113,7 @@ JobMeasurement MeasurementOfPlannedJob(const PlannedJob& planned) {
   const double after_first_bucket_ms = (1 - model.bucket(0).backward_share()) * backward_ms;
   job.overlap_share = after_first_bucket_ms / (passes_ms + model.update_ms());
   job.last_bucket_share = model.bucket().rbegin()->mb() / job.model_mb;
+  job.buckets = model.bucket_size();
   return job;
 }
 
@@ -131,9 +132,9 @@ std::string AutoVerdict(const AutoAdvice& advice) {
   if (advice.candidates.size() == 1) return "It stays with exact all-reduce on one machine.";
   if (advice.chosen == 0) {
     return absl::StrFormat(
-        "It stays with exact all-reduce, because no other candidate should reach a loss %.0f %% "
-        "sooner.",
-        100 * (1 - kMostTimeOfSuccessor));
+        "It stays with exact all-reduce, because no other width should reach a loss %.0f %% "
+        "sooner, and local steps not %.0f %% sooner than any width.",
+        100 * (1 - kMostTimeOfNarrower), 100 * (1 - kMostTimeOfLocalSteps));
   }
   if (!chosen.interval) return absl::StrCat("It changes to ", chosen.method, ".");
   return absl::StrFormat("It changes to %s between the machines, by %s with an interval of %d.",

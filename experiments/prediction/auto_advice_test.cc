@@ -65,6 +65,7 @@ TEST(AutoAdvice, IsWhatTheChooserMakesOfTheSameMeasurement) {
   job.run_steps = 10'000;
   job.overlap_share = 90.0 / 200;
   job.last_bucket_share = 0.25;
+  job.buckets = 4;
   LocalSteps recipe;
   recipe.fragments = 16;
   const ModelSize one_bit{1e8, 4, 12.5, true};
@@ -89,8 +90,9 @@ TEST(AutoAdvice, HidesAllButTheLastBucketOnAFastLink) {
 TEST(AutoAdvice, FollowsTheLink) {
   EXPECT_THAT(TextFor(MachinesAt(4, 4, 400)), HasSubstr("It stays with exact all-reduce, because"));
   EXPECT_THAT(TextFor(MachinesAt(8, 2, 40)), HasSubstr("It changes to all-reduce in bfloat16."));
-  EXPECT_THAT(TextFor(MachinesAt(4, 4, 1)), HasSubstr("It changes to local steps"));
-  EXPECT_GT(ChosenFor(MachinesAt(4, 4, 0.1)).interval, ChosenFor(MachinesAt(4, 4, 1)).interval);
+  EXPECT_THAT(TextFor(MachinesAt(16, 1, 8)), HasSubstr("It changes to all-reduce in 4 bits."));
+  EXPECT_THAT(TextFor(MachinesAt(4, 4, 0.2)), HasSubstr("It changes to local steps"));
+  EXPECT_GT(ChosenFor(MachinesAt(4, 4, 0.02)).interval, ChosenFor(MachinesAt(4, 4, 0.2)).interval);
 }
 
 TEST(AutoAdvice, StaysExactOnOneMachine) {
@@ -102,7 +104,7 @@ TEST(AutoAdvice, StaysExactOnOneMachine) {
 }
 
 TEST(AutoAdvice, CountsASlowWorkerAndTheCompressionOnCpus) {
-  const PlannedJob usual = MachinesAt(2, 1, 1);
+  const PlannedJob usual = MachinesAt(2, 1, 0.2);
   PlannedJob slow = usual;
   slow.cluster.add_slow_worker()->set_factor(2);
   EXPECT_GT(ChosenFor(slow).step_ms, 2 * 180 + 20);
@@ -125,14 +127,14 @@ TEST(AutoAdvice, SaysWhatItExtrapolatesAndAssumes) {
 }
 
 TEST(AutoAdvice, JsonHasTheChoiceAndAllCandidates) {
-  const PlannedJob planned = MachinesAt(4, 4, 1);
+  const PlannedJob planned = MachinesAt(4, 4, 0.2);
   const Json json = Json::parse(AutoAdviceJson(AdviceFor(planned)));
   EXPECT_EQ(json["method"], kRecipeMethod);
   EXPECT_EQ(json["interval"], *ChosenFor(planned).interval);
   EXPECT_EQ(json["extrapolated"], false);
-  ASSERT_EQ(json["candidates"].size(), 3);
+  ASSERT_EQ(json["candidates"].size(), 7);
   EXPECT_TRUE(json["candidates"][0]["interval"].is_null());
-  EXPECT_EQ(json["candidates"][2]["speedup"], json["speedup"]);
+  EXPECT_EQ(json["candidates"].back()["speedup"], json["speedup"]);
 }
 
 TEST(AutoAdvice, RefusesAStepThatTakesNoTime) {

@@ -22,6 +22,7 @@
 #include "experiments/prediction/turns.h"
 #include "google/protobuf/descriptor.h"
 #include "google/protobuf/message.h"
+#include "optim/two_stage_average.h"
 
 namespace starling {
 namespace {
@@ -262,7 +263,7 @@ ExchangePlan ExchangePlanOf(const AlgorithmFacts& facts, const PredictionInput& 
   plan.gradients = facts.equals_mean_gradient;
   // Most compressed messages cannot be summed on their way, so every worker gets all of them.
   plan.groups_as_edges = facts.exchange.groups_as_edges ||
-                         (input.compressor != nullptr && !input.compressor->summable());
+                         AllGathersMessages(facts, input.compressor.get(), mixing.memory());
   plan.bytes_factor = facts.exchange.vectors * MessageShare(input);
   if (facts.exchange.bytes) {
     // Messages may take turns, so this is the mean of two steps in the middle of a long run.

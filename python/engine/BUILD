@@ -50,6 +50,7 @@ cc_library(
     deps = [
         ":bindings",
         ":runs",
+        "//python/loop:all_reduce_bindings",
         "//python/loop:bindings",
         "//python/loop:member_bindings",
         "//python/loop:signal_bindings",

@@ -155,6 +155,7 @@ starling_library(
 starling_library(
     name = "torch_device",
     deps = [
+        "//comm:blockwise_compressor",
         "//comm:compressor_kernels",
         "//core:buffer",
         "//core/config:plugin_ref_cc_proto",
@@ -169,6 +170,7 @@ starling_library(
     target_compatible_with = PYTHON_ONLY,
     deps = [
         ":torch_communicator",
+        ":torch_device",
         "//core:buffer",
         "//core:status",
         "//core/memory:thread_room",
@@ -203,6 +205,26 @@ starling_library(
     alwayslink = True,
 )
 
+starling_library(
+    name = "all_reduce_bindings",
+    hdrs = [],
+    target_compatible_with = PYTHON_ONLY,
+    deps = [
+        ":python_calls",
+        ":torch_communicator",
+        ":torch_device",
+        "//comm:two_stage_all_reduce",
+        "//core:plugin_table",
+        "//core:registry",
+        "//core:status",
+        "//core/random",
+        "//python/engine:bindings",
+        "//third_party/protobuf",
+        "//third_party/pybind11",
+    ],
+    alwayslink = True,
+)
+
 # In no batch, so that only what names it is linked again after an edit of the chooser.
 starling_library(
     name = "chooser_bindings",
@@ -229,7 +251,6 @@ starling_library(
         ":loop_worker",
         ":method",
         ":python_calls",
-        ":torch_device",
         "//core:status",
         "//core/ops:host_threads",
         "//experiments/recipes",

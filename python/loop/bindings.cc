@@ -24,7 +24,6 @@
 #include "python/loop/loop_worker.h"
 #include "python/loop/method.h"
 #include "python/loop/python_calls.h"
-#include "python/loop/torch_device.h"
 
 namespace starling {
 namespace {
@@ -48,43 +47,6 @@ class PythonVisitor final : public StateVisitor {
  private:
   const py::handle visit_;
 };
-
-py::object DeviceFunction(const char* name) {
-  return py::module_::import("starling._base.gpu._device").attr(name);
-}
-
-absl::StatusOr<void*> AllocateBy(const char* function, int64_t bytes) {
-  uintptr_t address = 0;
-  RETURN_IF_ERROR(InPython([&] { address = DeviceFunction(function)(bytes).cast<uintptr_t>(); }));
-  return MemoryAt(address);
-}
-
-absl::StatusOr<void*> Allocate(int64_t bytes) { return AllocateBy("allocate", bytes); }
-absl::StatusOr<void*> AllocatePageLocked(int64_t bytes) {
-  return AllocateBy("allocate_page_locked", bytes);
-}
-
-void Free(void* memory) {
-  if (Py_IsInitialized() == 0) return;
-  const py::gil_scoped_acquire gil;
-  const py::error_scope pending;
-  try {
-    DeviceFunction("free")(AddressOf(memory));
-  } catch (py::error_already_set& error) {
-    error.discard_as_unraisable("freeing GPU memory");
-  }
-}
-
-double Run(const char* name, const std::vector<double>& numbers,
-           const std::vector<Buffer>& buffers) {
-  double result = 0;
-  InPython([&] {
-    py::list list;
-    for (const Buffer& buffer : buffers) list.append(ToPython(buffer));
-    result = DeviceFunction("run")(name, numbers, list).cast<double>();
-  }).IgnoreError();  // InEngine raises it.
-  return result;
-}
 
 using Tensor = std::tuple<std::string, std::vector<int64_t>, int>;      // name, shape, group
 using Group = std::pair<std::optional<double>, std::optional<double>>;  // lr, weight_decay
@@ -129,7 +91,7 @@ std::shared_ptr<LoopPlan> MakePlan(const py::kwargs& given) {
   }
   method.groups_have_rates = std::all_of(request.groups.begin(), request.groups.end(),
                                          [](const auto& group) { return group.lr.has_value(); });
-  if (method.on_gpu) RaiseIfError(UseTorchDevice({Allocate, AllocatePageLocked, Free, Run}));
+  if (method.on_gpu) RaiseIfError(UseDeviceOfScript());
   std::shared_ptr<LoopPlan> plan;
   InEngine([&]() -> absl::Status {
     ASSIGN_OR_RETURN(plan, MakeLoopPlan(request));
@@ -149,10 +111,15 @@ int64_t MessageBytes(const LoopPlan& plan) {
 
 py::dict FactsOf(const LoopPlan& plan) {
   std::vector<int64_t> offsets;
+  std::vector<int64_t> sizes;
   std::vector<int64_t> bucket_ends;
   offsets.reserve(plan.layout.tensors.size());
+  sizes.reserve(plan.layout.tensors.size());
   bucket_ends.reserve(plan.layout.buckets.size());
-  for (const TensorInfo& tensor : plan.layout.tensors) offsets.push_back(tensor.offset);
+  for (const TensorInfo& tensor : plan.layout.tensors) {
+    offsets.push_back(tensor.offset);
+    sizes.push_back(tensor.count);
+  }
   for (const Range& bucket : plan.layout.buckets)
     bucket_ends.push_back(bucket.offset + bucket.count);
   py::dict facts;
@@ -160,6 +127,7 @@ py::dict FactsOf(const LoopPlan& plan) {
   facts["notes"] = plan.notes;
   facts["replaced_optimizer"] = plan.replaced_optimizer;
   facts["offsets"] = offsets;
+  facts["sizes"] = sizes;
   facts["bucket_ends"] = bucket_ends;
   facts["lrs"] = plan.lrs;
   facts["subgroups"] = plan.subgroups;

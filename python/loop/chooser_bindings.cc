@@ -35,13 +35,13 @@ JobMeasurement MeasurementOf(py::handle given) {
   Read(given, "jitter_ms", &job.jitter_ms);
   Read(given, "overhead_ms", &job.overhead_ms);
   Read(given, "all_reduce_work_ms", &job.all_reduce_work_ms);
+  Read(given, "quantized_excess_ms", &job.quantized_excess_ms);
+  Read(given, "node_time_share", &job.node_time_share);
   if (!given.attr("buckets").is_none()) {
     Read(given.attr("buckets"), "overlap_share", &job.overlap_share);
     Read(given.attr("buckets"), "last_bucket_share", &job.last_bucket_share);
-  }
-  if (!given.attr("shares").is_none()) {
-    Read(given.attr("shares"), "bfloat16", &job.bfloat16_time_share);
-    Read(given.attr("shares"), "in_node", &job.node_time_share);
+    Read(given.attr("buckets"), "number", &job.buckets);
+    Read(given.attr("buckets"), "may_merge", &job.may_merge_buckets);
   }
   return job;
 }
@@ -92,7 +92,7 @@ void BindIntervals(py::module_& module) {
 
 void BindMethods(py::module_& module) {
   module.attr("MOST_MEASURED_WORKERS") = kMostMeasuredWorkers;
-  module.attr("MOST_TIME_OF_SUCCESSOR") = kMostTimeOfSuccessor;
+  module.attr("MOST_TIME_OF_NARROWER") = kMostTimeOfNarrower;
   module.attr("EXACT_METHOD") = kExactMethod;
   module.attr("BFLOAT16_METHOD") = kBfloat16Method;
   module.attr("RECIPE_METHOD") = kRecipeMethod;
@@ -102,6 +102,10 @@ void BindMethods(py::module_& module) {
       .def_readonly("goodput", &MethodPrediction::goodput)
       .def_readonly("speedup", &MethodPrediction::speedup)
       .def_readonly("is_extrapolated", &MethodPrediction::is_extrapolated)
+      .def_readonly("wait_ms", &MethodPrediction::wait_ms)
+      .def_readonly("work_ms", &MethodPrediction::work_ms)
+      .def_readonly("bits", &MethodPrediction::bits)
+      .def_readonly("bucket_mb", &MethodPrediction::bucket_mb)
       .def_readonly("timetable", &MethodPrediction::timetable);
   py::class_<BoundCandidate>(module, "Candidate")
       .def("predict", [](const BoundCandidate& candidate, py::handle job) {
@@ -124,13 +128,15 @@ void BindMethods(py::module_& module) {
     }
     return bound;
   });
-  module.def("choose_method", [](py::handle job, const std::vector<BoundCandidate>& bound) {
-    std::vector<MethodCandidate> candidates;
-    candidates.reserve(bound.size());
-    for (const BoundCandidate& candidate : bound) candidates.push_back(candidate.predict);
-    MethodChoice choice = ChooseMethod(MeasurementOf(job), candidates);
-    return std::pair(choice.chosen, std::move(choice.predictions));
-  });
+  module.def("choose_method",
+             [](py::handle job, const std::vector<BoundCandidate>& bound, int running) {
+               std::vector<MethodCandidate> candidates;
+               candidates.reserve(bound.size());
+               for (const BoundCandidate& candidate : bound)
+                 candidates.push_back(candidate.predict);
+               MethodChoice choice = ChooseMethod(MeasurementOf(job), candidates, running);
+               return std::pair(choice.chosen, std::move(choice.predictions));
+             });
   module.def("ms_per_mb_from_wait", [](py::handle job, double wait_ms, double time_share) {
     return MeasurementOf(job).MsPerMbFromWait(wait_ms, time_share);
   });

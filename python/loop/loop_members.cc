@@ -52,12 +52,32 @@ absl::StatusOr<std::vector<int>> LoopMembers::Sum(Buffer values, int64_t round) 
   }
   ASSIGN_OR_RETURN(const auto work,
                    between_steps_.AllReduceSum(counted, {kCollectivesStream, round}, values, {}));
-  if (!work->Wait().ok()) members_->Leave(/*waits=*/false);  // They may still read `values`.
+  RETURN_IF_ERROR(Await(work.get(), values, &counted));
+  return counted;
+}
+
+absl::StatusOr<std::vector<int>> LoopMembers::Gather(Buffer table) {
+  std::vector<int> counted = elastic_.membership().living();
+  if (!absl::c_linear_search(counted, between_steps_.rank())) {
+    return std::vector<int>{between_steps_.rank()};
+  }
+  const int64_t row_bytes = table.count / static_cast<int64_t>(counted.size());
+  std::vector<Buffer> rows;
+  for (int64_t at = 0; at < table.count; at += row_bytes)
+    rows.push_back(table.Slice(at, row_bytes));
+  ASSIGN_OR_RETURN(const auto work,
+                   between_steps_.AllGather(counted, {kCollectivesStream, 0}, rows, {}));
+  RETURN_IF_ERROR(Await(work.get(), table, &counted));
+  return counted;
+}
+
+absl::Status LoopMembers::Await(Work* work, Buffer result, std::vector<int>* counted) {
+  if (!work->Wait().ok()) members_->Leave(/*waits=*/false);  // They may still read its input.
   RETURN_IF_ERROR(work->Wait());
   // The result's memory would be kept for a call that is rare, and may be of the model's size.
-  between_steps_.TakeScratch(values.count, values.type, Place::kHost).IgnoreError();
-  for (const int lost : work->lost()) counted.erase(absl::c_find(counted, lost));
-  return counted;
+  between_steps_.TakeScratch(result.count, result.type, Place::kHost).IgnoreError();
+  for (const int lost : work->lost()) counted->erase(absl::c_find(*counted, lost));
+  return absl::OkStatus();
 }
 
 }  // namespace starling

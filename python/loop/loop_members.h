@@ -39,9 +39,16 @@ class LoopMembers {
   // `round` is as for Collective::is_call.
   absl::StatusOr<std::vector<int>> Sum(Buffer values, int64_t round);
 
+  // `table` is on the host, and has a row of bytes for each living member. This fills in the
+  // others' rows, and returns the members whose rows count.
+  absl::StatusOr<std::vector<int>> Gather(Buffer table);
+
  private:
   // Members change where a mixing has just ended, so that nothing is in flight.
   int64_t BoundaryAfter(int64_t step);
+
+  // Waits for a collective, and takes the members that it has lost out of `counted`.
+  absl::Status Await(Work* work, Buffer result, std::vector<int>* counted);
 
   const std::shared_ptr<const LoopPlan> plan_;
   std::unique_ptr<TorchTransport> transport_;  // of a replay

@@ -301,6 +301,11 @@ STARLING_BINDINGS(module) {
              const Buffer values{MemoryAt(address), count, float64 ? DType::kF64 : DType::kF32};
              return ValueInEngine([&] { return members.Sum(values, round); });
            })
+      .def("gather",
+           [](LoopMembers& members, uintptr_t address, int64_t bytes) {
+             const Buffer table{MemoryAt(address), bytes, DType::kByte};
+             return ValueInEngine([&] { return members.Gather(table); });
+           })
       .def("living", [](LoopMembers& members) { return members.elastic()->membership().living(); })
       .def("is_member", [](LoopMembers& members) { return members.members()->IsMember(); })
       .def("history",

@@ -12,6 +12,7 @@
 #include "core/memory/thread_room.h"
 #include "core/status.h"
 #include "python/engine/bindings.h"
+#include "python/loop/torch_device.h"
 
 namespace starling {
 namespace {
@@ -62,6 +63,39 @@ class PythonTransport final : public TorchTransport {
   const py::handle transport_;
 };
 
+absl::StatusOr<void*> AllocateBy(const char* function, int64_t bytes) {
+  uintptr_t address = 0;
+  RETURN_IF_ERROR(InPython([&] { address = DeviceFunction(function)(bytes).cast<uintptr_t>(); }));
+  return MemoryAt(address);
+}
+
+absl::StatusOr<void*> Allocate(int64_t bytes) { return AllocateBy("allocate", bytes); }
+absl::StatusOr<void*> AllocatePageLocked(int64_t bytes) {
+  return AllocateBy("allocate_page_locked", bytes);
+}
+
+void Free(void* memory) {
+  if (Py_IsInitialized() == 0) return;
+  const py::gil_scoped_acquire gil;
+  const py::error_scope pending;
+  try {
+    DeviceFunction("free")(AddressOf(memory));
+  } catch (py::error_already_set& error) {
+    error.discard_as_unraisable("freeing GPU memory");
+  }
+}
+
+double Run(const char* name, const std::vector<double>& numbers,
+           const std::vector<Buffer>& buffers) {
+  double result = 0;
+  InPython([&] {
+    py::list list;
+    for (const Buffer& buffer : buffers) list.append(ToPython(buffer));
+    result = DeviceFunction("run")(name, numbers, list).cast<double>();
+  }).IgnoreError();  // InEngine raises it.
+  return result;
+}
+
 }  // namespace
 
 absl::Status InPython(const std::function<void()>& body) {
@@ -99,6 +133,14 @@ void* MemoryAt(uintptr_t address) {
 
 py::tuple ToPython(Buffer buffer) {
   return py::make_tuple(AddressOf(buffer.data), buffer.count, std::string(DTypeName(buffer.type)));
+}
+
+py::object DeviceFunction(const char* name) {
+  return py::module_::import("starling._base.gpu._device").attr(name);
+}
+
+absl::Status UseDeviceOfScript() {
+  return UseTorchDevice({Allocate, AllocatePageLocked, Free, Run});
 }
 
 std::unique_ptr<TorchTransport> MakePythonTransport(py::handle transport) {

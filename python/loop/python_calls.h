@@ -24,7 +24,13 @@ uintptr_t AddressOf(const void* memory);
 void* MemoryAt(uintptr_t address);
 pybind11::tuple ToPython(Buffer buffer);
 
-// `transport` is a Python ProcessGroupCommunicator, which the caller keeps alive.
+// Returns a function of starling/_base/gpu/_device.py.
+pybind11::object DeviceFunction(const char* name);
+
+// Makes the GPU that this module serves the process's device (torch_device.h).
+absl::Status UseDeviceOfScript();
+
+// `transport` is like a Python ProcessGroupCommunicator, which the caller keeps alive.
 std::unique_ptr<TorchTransport> MakePythonTransport(pybind11::handle transport);
 
 }  // namespace starling

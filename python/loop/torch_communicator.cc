@@ -40,6 +40,9 @@ TorchCommunicator::TorchCommunicator(int rank, const LoopPlan& plan, TorchTransp
       transport_(transport),
       overlaps_(plan.facts.exchange.steps_later > 0 && plan.config.mixing().overlap()) {}
 
+TorchCommunicator::TorchCommunicator(int rank, int size, Place place, TorchTransport* transport)
+    : Communicator(rank, size, 1, &WallClock(), place), transport_(transport), overlaps_(false) {}
+
 absl::StatusOr<std::unique_ptr<Work>> TorchCommunicator::StartExchange(
     absl::Span<const Send> sends, absl::Span<const Receive> receives, const ExchangeOptions&) {
   TorchTransport::Messages out;

@@ -41,6 +41,7 @@ class TorchCommunicator final : public Communicator {
  public:
   // `transport` is not owned.
   TorchCommunicator(int rank, const LoopPlan& plan, TorchTransport* transport);
+  TorchCommunicator(int rank, int size, Place place, TorchTransport* transport);  // for exchanges
 
   void Abort(const absl::Status&) override {}  // The others time out, or their launcher ends them.
 

@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "comm/blockwise_compressor.h"
 #include "core/device/device.h"
 #include "core/device/extensions.h"
 #include "google/protobuf/util/json_util.h"
@@ -147,6 +148,15 @@ class TorchKernels : public CompressorKernels {
   const std::string add_decoded_;
 };
 
+std::vector<double> OffsetsAndCounts(absl::Span<const Range> tensors) {
+  std::vector<double> numbers;
+  for (const Range& tensor : tensors) {
+    numbers.push_back(static_cast<double>(tensor.offset));
+    numbers.push_back(static_cast<double>(tensor.count));
+  }
+  return numbers;
+}
+
 // Adds the operations of one_bit that span tensors (starling/_base/gpu/_one_bit.py).
 class OneBitTorchKernels final : public TorchKernels, public KernelsAcrossTensors {
  public:
@@ -175,17 +185,44 @@ class OneBitTorchKernels final : public TorchKernels, public KernelsAcrossTensor
   }
 
  private:
-  static std::vector<double> OffsetsAndCounts(absl::Span<const Range> tensors) {
-    std::vector<double> numbers;
-    for (const Range& tensor : tensors) {
-      numbers.push_back(static_cast<double>(tensor.offset));
-      numbers.push_back(static_cast<double>(tensor.count));
+  const std::string encode_and_subtract_;
+  const std::string add_decoded_tensors_;
+};
+
+// Adds the operations of hadamard on blocks (starling/_base/gpu/_hadamard.py).
+class HadamardTorchKernels final : public TorchKernels, public BlockCodec {
+ public:
+  explicit HadamardTorchKernels(const std::string& config)
+      : TorchKernels(config),
+        encode_blocks_("encode_blocks " + config),
+        decode_blocks_("decode_blocks " + config) {}
+
+  void EncodeBlocks(absl::Span<const Range> tensors, Buffer values, uint64_t shared,
+                    Buffer message) const override {
+    torch.run(encode_blocks_.c_str(), TensorsAndStream(tensors, shared), {values, message});
+  }
+  bool DecodeBlocks(absl::Span<const Range> tensors, absl::Span<const Source> messages,
+                    uint64_t shared, Buffer out) const override {
+    std::vector<double> numbers = TensorsAndStream(tensors, shared);
+    std::vector<Buffer> buffers = {out};
+    for (const Source& message : messages) {
+      numbers.push_back(message.weight);
+      buffers.push_back(message.values);
     }
+    torch.run(decode_blocks_.c_str(), numbers, buffers);
+    return true;
+  }
+
+ private:
+  static std::vector<double> TensorsAndStream(absl::Span<const Range> tensors, uint64_t stream) {
+    std::vector<double> numbers = OffsetsAndCounts(tensors);
+    numbers.push_back(static_cast<uint32_t>(stream));
+    numbers.push_back(static_cast<uint32_t>(stream >> 32));
     return numbers;
   }
 
-  const std::string encode_and_subtract_;
-  const std::string add_decoded_tensors_;
+  const std::string encode_blocks_;
+  const std::string decode_blocks_;
 };
 
 absl::StatusOr<Device*> TheTorchDevice() {
@@ -212,6 +249,7 @@ std::unique_ptr<CompressorKernels> TorchKernelsOf(const PluginRef& compressor) {
                         torch.run(("knows " + config).c_str(), {}, {}) != 0;
   if (!is_known) return nullptr;
   if (compressor.name() == "one_bit") return std::make_unique<OneBitTorchKernels>(config);
+  if (compressor.name() == "hadamard") return std::make_unique<HadamardTorchKernels>(config);
   return std::make_unique<TorchKernels>(config);
 }
 

@@ -15,10 +15,8 @@ import torch
 from fake_times import pretend_probes
 from staged_jobs import on_nodes_of, printed
 from starling._auto import _review, _spans, _timing, _window
-from starling._auto._choice import TimeShares
 from starling._base.gpu import _instants
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
-from starling._ddp import _wait_meter
 from starling._method.engine._session import Session
 from starling._method.engine._stepper import Stepper
 from starling._method.lanes._executor import THREAD_NAME
@@ -41,12 +39,11 @@ class FakeCore:
             process_time=lambda: self.of_other_threads,
             thread_time=lambda: 0,
         )
-        for module in _instants, _script_time, _spans, _timing, _wait_meter, _window:
+        for module in _instants, _script_time, _spans, _timing, _window:
             mock.patch.object(module, "time", clock).start()
         self.read_core_waits = mock.Mock(side_effect=lambda: self.without_core)
         mock.patch.object(_script_time._CoreWaits, "seconds", self.read_core_waits).start()
         mock.patch.object(BackgroundThreadClock, "seconds", lambda _: self.of_loader).start()
-        pretend_probes(TimeShares(1, 0))
         torch.set_num_threads(1)
 
     def run(self, ms):
@@ -153,15 +150,16 @@ class ExactStageTest(unittest.TestCase):
         core = FakeCore()
         work_for_each_bucket(core, work_ms)
         wait_for_each_mean(core, wait_ms)
+        pretend_probes(wait_ms)
         return messages_of(core, 8)[0]
 
     @on(2)
     def test_a_short_wait_alone_keeps_it_exact(self):
-        self.assertIn("No other method should", self.first_message(wait_ms=20, work_ms=0))
+        self.assertIn("No other method should", self.first_message(wait_ms=5, work_ms=0))
 
     @on(2)
-    def test_the_same_wait_makes_it_leave_where_the_traffic_takes_processor_time(self):
-        self.assertIn("leaves all-reduce", self.first_message(wait_ms=20, work_ms=40))
+    def test_the_processor_time_of_the_traffic_adds_to_the_gain_of_sending_less(self):
+        self.assertIn("4 bits, which should reach a loss 3", self.first_message(20, work_ms=40))
 
     @on(2)
     def test_processor_time_alone_keeps_it_exact(self):

@@ -31,7 +31,6 @@ from staged_jobs import (
     started,
     wide_net,
 )
-from starling._auto._choice import TimeShares
 from starling._base._torch_internals import IGNORED_BY_DDP
 from starling._loop import _stages
 from torch import nn
@@ -53,6 +52,7 @@ ALL_REDUCE = "methods/allreduce"
 RECIPE = "methods/slow_link"
 FIXED = {"mixing.every_steps": INTERVAL, "algorithm.config.delay": 1}
 STEPS = 14
+VERY_SLOW = 99  # steps of waiting, at which local steps beat every width
 # Without this option, DDP's first step after a resume has other buckets, and so other sums.
 BITWISE = {"find_unused_parameters": True, **replaying()}
 
@@ -86,25 +86,23 @@ def result_of(loop):
 
 class ChoiceTest(unittest.TestCase):
     @two_nodes
-    def test_it_stays_exact_while_nothing_is_a_tenth_sooner(self):
-        pretend_waits(0.1)
+    def test_it_stays_exact_while_nothing_is_a_twentieth_sooner(self):
+        pretend_waits(0.05)
         loop = started("DataParallel")
         with printed() as text:
             train(*loop[:2], range(150))
         assert_same(loop.model, train(*started("DDP")[:2], range(150)), 0)
         (message,) = text.getvalue().splitlines()
-        self.assertIn("has waited for 9% of a step of 110.0 ms", message)
+        self.assertIn("has waited for 5% of a step of 105.0 ms", message)
         self.assertIn("so auto stays exact", message)
 
     @two_nodes
     def test_bfloat16_is_that_of_ddps_hook(self):
-        pretend_waits(0.4)
         options = {"bucket_cap_mb": 0.001}
-        loop = started("DataParallel", wide_net(width=20), **options)
-        with printed() as text:
-            train(*loop[:2], range(STEPS))
-        self.assertEqual(changes_of(loop), {ALL_REDUCE: 0, "BF16": 8})
-        self.assertIn('set={"mixing.precision": "BF16"}', text.getvalue())
+        choices = [{"at_step": 0, **EXACT}, {"at_step": 8, **EXACT, "precision": "BF16"}]
+        settings = {"faults": {**history(), "choice": choices}}
+        loop = started("DataParallel", wide_net(width=20), set=settings, **options)
+        train(*loop[:2], range(STEPS))
         ddp = started("DDP", wide_net(width=20), **options)
         train(*ddp[:2], range(8))
         ddp.model.register_comm_hook(None, lambda state, bucket: bf16_compress_hook(state, bucket))
@@ -112,7 +110,7 @@ class ChoiceTest(unittest.TestCase):
 
     @two_nodes
     def test_a_slow_link_gives_the_recipe_between_nodes_which_a_history_replays(self):
-        pretend_waits(10)
+        pretend_waits(VERY_SLOW)
         pretend(exchange_steps=3)
         for api in APIS:
             loop = started(api)
@@ -120,7 +118,7 @@ class ChoiceTest(unittest.TestCase):
                 train(*loop[:2], loop.api.steps(40))
             self.assertEqual(changes_of(loop), {ALL_REDUCE: 0, RECIPE: 3})
             leaves, interval = text.getvalue().splitlines()
-            self.assertRegex(leaves, f'waited for 91%.*From step 3 on.*"{RECIPE}", group="node"')
+            self.assertRegex(leaves, f'waited for 99%.*From step 3 on.*"{RECIPE}", group="node"')
             self.assertRegex(interval, f'chosen method="{RECIPE}".* for 2 workers.*group="node"')
             recorded = json.loads(json.dumps(loop.api.history))
             replay = started(api, set={"faults": recorded})
@@ -131,34 +129,35 @@ class ChoiceTest(unittest.TestCase):
     @two_nodes
     def test_only_a_lasting_slowdown_makes_it_leave_later_and_it_never_returns(self):
         def link(step):
-            pretend_waits(10 if step in range(30, 37) or step in range(80, 110) else 0)
+            pretend_waits(VERY_SLOW if step in range(30, 32) or step in range(80, 150) else 0)
 
         pretend(exchange_steps=0)
         for settings, leaves in ({}, True), ({"adapt": False}, False):
             link(0)
             loop = started("DataParallel", set=settings)
-            train(*loop[:2], range(140), link)
-            self.assertEqual([*changes_of(loop)], [ALL_REDUCE, RECIPE][: 1 + leaves])
+            train(*loop[:2], range(160), link)
+            self.assertEqual(
+                [*changes_of(loop)], [ALL_REDUCE, 2, RECIPE] if leaves else [ALL_REDUCE]
+            )
             if leaves:
-                self.assertIn(changes_of(loop)[RECIPE], range(88, 100))
+                self.assertIn(changes_of(loop)[2], range(84, 100))
 
     @two_nodes
-    def test_it_stays_if_all_reduce_inside_a_node_is_as_slow(self):
-        pretend_waits(10)
-        pretend_probes(TimeShares(bfloat16=1, in_node=0.95))
+    def test_it_makes_no_local_steps_if_all_reduce_inside_a_node_is_as_slow(self):
+        pretend_waits(VERY_SLOW, node_time_share=0.95)
         loop = started("DataParallel")
         train(*loop[:2], range(STEPS))
-        self.assertEqual(recipes_of(loop), [ALL_REDUCE])
+        self.assertNotIn(RECIPE, recipes_of(loop))
 
     @two_nodes
     def test_it_stays_exact_if_the_wait_is_due_to_a_crowded_processor(self):
-        pretend_waits(10)
-        pretend_probes(TimeShares(bfloat16=0.5, in_node=0), link_ms=1)
+        pretend_waits(VERY_SLOW)
+        pretend_probes(exact_ms=1)
         loop = started("DataParallel")
         with printed() as text:
             train(*loop[:2], range(30))
         self.assertEqual(recipes_of(loop), [ALL_REDUCE])
-        self.assertIn("Too little of that is due to the link", text.getvalue())
+        self.assertIn("so auto stays exact", text.getvalue())
 
     @two_nodes
     def test_the_probe_spares_a_very_slow_link_the_first_stage(self):
@@ -220,13 +219,13 @@ class ObstaclesTest(unittest.TestCase):
 
     def check(self, words, module=None, make_optimizer=apis.adamw, script=train):
         on_nodes_of(1)
-        pretend_waits(10)
+        pretend_waits(VERY_SLOW)
         model = starling.DataParallel(module or wide_net(), method="auto")
         optimizer = make_optimizer(model)
         with printed() as text:
             script(model, optimizer)
             train(model, optimizer, range(2))
-        self.assertEqual({one["recipe"] for one in model.history["choice"]}, {ALL_REDUCE})
+        self.assertNotIn(RECIPE, [one["recipe"] for one in model.history["choice"]])
         self.assertRegex(text.getvalue(), f"no local steps, which this script rules out: .*{words}")
         self.assertEqual(text.getvalue().count("rules out"), 1)
         return model
@@ -255,7 +254,7 @@ class ObstaclesTest(unittest.TestCase):
             return mean(value)
 
         on_nodes_of(1)
-        pretend_waits(10)
+        pretend_waits(VERY_SLOW)
         model = starling.DataParallel(wide_net(), method="auto")
         optimizer = torch.optim.LBFGS(model.parameters(), 0.01, max_iter=2)
         with printed() as text:
@@ -275,9 +274,9 @@ class ObstaclesTest(unittest.TestCase):
         self.check("0.bias is trained", ignoring)
 
     @on(2)
-    def test_complex_gradients_keep_their_imaginary_part_in_bfloat16(self):
+    def test_complex_gradients_keep_their_imaginary_part_in_few_bits(self):
         model = self.check("complex64", with_parameter(torch.complex64))
-        self.assertEqual(model.history["choice"][-1]["precision"], "BF16")
+        self.assertEqual(model.history["choice"][-1]["bits"], 2)
         self.assertNotEqual(model.module[0].extra.grad.imag, 0)
 
     @on(2)
@@ -294,7 +293,7 @@ class ObstaclesTest(unittest.TestCase):
         self.check("torch's Join", script=in_join)
 
     @on(2)
-    def test_of_a_hook_which_also_rules_out_bfloat16(self):
+    def test_of_a_hook_which_also_rules_out_fewer_bits(self):
         def with_hook(model, optimizer):
             model.register_comm_hook(None, allreduce_hook)
             train(model, optimizer)
@@ -308,7 +307,7 @@ class ObstaclesTest(unittest.TestCase):
 class ChangeTest(unittest.TestCase):
     @two_nodes
     def test_it_waits_for_the_end_of_join(self):
-        pretend_waits(10)
+        pretend_waits(VERY_SLOW)
         pretend(exchange_steps=3)
         ddp = started("DDP")
         for loop in ddp, started("DataParallel"):
@@ -391,7 +390,7 @@ class ResumeTest(unittest.TestCase):
 
     @two_nodes
     def test_a_checkpoint_holds_the_change_without_a_history(self):
-        pretend_waits(10)
+        pretend_waits(VERY_SLOW)
         pretend(exchange_steps=3)
         for api in APIS:
             loop = started(api)
@@ -445,7 +444,7 @@ class ResumeTest(unittest.TestCase):
             recorded = {**history(), "choice": choices}
             loop, checkpoint = checkpoint_after(10, "DataParallel", set={"faults": recorded})
             (folder / str(dist.get_rank())).write_bytes(checkpoint)
-            pretend_waits(0.05)
+            pretend_waits(0.09)
             resumed = load(started("DataParallel"), checkpoint)
             with printed() as text:
                 train(*resumed[:2], range(10, 20))

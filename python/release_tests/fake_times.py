@@ -1,18 +1,17 @@
 """Replaces the measurements of method="auto" in this process, so that its choice is known."""
 
-import math
-
 from starling._auto import _window
-from starling._auto._choice import TimeShares
-from starling._auto._probe import Probe
+from starling._auto._probe import Link
+from starling._auto._stage_choice import ProbeResult
 from starling._auto._timing import StepTimer
 from starling._auto._worker_times import WorkerTimes
 from starling._base._step_times import StepTimes
-from starling._ddp._wait_meter import WaitMeter
+from starling._loop._stages import Stages
+from starling._method.plan._stages import Method
 
 STEP_MS = 100.0
 _measure = StepTimer._of_process
-_take_oldest = WaitMeter.take_oldest
+_gather_times = Stages._gather_times
 
 
 def pretend(exchange_steps: float, slowness: float = 1, compression_steps: float = 0) -> None:
@@ -32,21 +31,27 @@ def pretend(exchange_steps: float, slowness: float = 1, compression_steps: float
     StepTimer._of_process = times  # type: ignore[method-assign, assignment]
 
 
-def pretend_waits(waiting_steps: float, bfloat16_share: float = 0.5) -> None:
-    """Lets each all-reduce wait for so many steps, after half a step of overlap."""
+def pretend_waits(waiting_steps: float, node_time_share: float = 0) -> None:
+    """Lets an exact all-reduce wait for so many steps, and a narrower one for its share of them."""
 
-    def times(meter: WaitMeter) -> StepTimes:
-        wait_ms = waiting_steps * STEP_MS
-        made_up = {"period_ms": STEP_MS + wait_ms, "wait_ms": wait_ms, "overlap_ms": STEP_MS / 2}
-        return _take_oldest(meter)._replace(**made_up, work_ms=0, overhead_ms=0)
+    def times(stages: Stages) -> list[StepTimes]:
+        bits = stages.current.bits or (16 if stages.current.method is Method.BFLOAT16 else 32)
+        wait_ms = waiting_steps * STEP_MS * max(bits / 32, node_time_share)
+        made_up = {"period_ms": STEP_MS + wait_ms, "wait_ms": wait_ms, "overlap_ms": 0}
+        return [one._replace(**made_up, work_ms=0, overhead_ms=0) for one in _gather_times(stages)]
 
-    WaitMeter.take_oldest = times  # type: ignore[method-assign, assignment]
-    pretend_probes(TimeShares(bfloat16_share, in_node=0))
+    Stages._gather_times = times  # type: ignore[method-assign, assignment]
+    pretend_probes(waiting_steps * STEP_MS, node_time_share)
 
 
-def pretend_probes(shares: TimeShares, link_ms: float = math.inf) -> None:
-    Probe.time_shares = lambda *_: shares  # type: ignore[method-assign]
-    Probe.link_ms = lambda *_: link_ms  # type: ignore[method-assign]
+def pretend_probes(exact_ms: float, node_time_share: float = 0) -> None:
+    """Takes what the link needs for an exact all-reduce of the model."""
+
+    def probe(stages: Stages, obstacle: str) -> ProbeResult:
+        model_mb = sum(parameter.nbytes for parameter in stages._trained()) / 1e6
+        return ProbeResult(Link(0, max(exact_ms, 1e-6) / model_mb), node_time_share, obstacle, 0)
+
+    Stages._probe = probe  # type: ignore[method-assign, assignment]
 
 
 def shorten_windows() -> None:

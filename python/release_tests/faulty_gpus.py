@@ -104,11 +104,11 @@ class WaitsMissCopiesBehindAKernel(Defect):
         return move(tensor, *arguments, **options)
 
 
-class RoundingIsFloor(Defect):
-    """Rounding to an integer always goes down."""
+class FloorIsCeiling(Defect):
+    """Rounding down goes up."""
 
-    def on_round_(self, round_: _Function, tensor: Tensor) -> Any:
-        return tensor.floor_() if tensor.is_cuda else round_(tensor)
+    def on_floor(self, floor: _Function, tensor: Tensor) -> Any:
+        return tensor.ceil() if tensor.is_cuda else floor(tensor)
 
 
 class SumsAreOneUnitOff(Defect):

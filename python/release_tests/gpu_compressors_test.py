@@ -45,11 +45,13 @@ def drawn(rng, depth=2):
     return plugin(name)
 
 
-def compressed_mean(compressor, device, dtype, values, shapes=SHAPES, weighs=False):
+def compressed_mean(compressor, device, dtype, values, shapes=SHAPES, weighs=False, **mixing):
     """Returns what the workers take for the mean of their gradients, which `values` makes."""
     model = nn.ParameterList(torch.zeros(shape, dtype=dtype, device=device) for shape in shapes)
     method = {"algorithm": "local_sgd" if weighs else "allreduce", "optimizer": plugin("sgd", lr=1)}
-    optimizer = starling.Optimizer(model, {**method, "mixing": {"compressor": compressor}})
+    optimizer = starling.Optimizer(
+        model, {**method, "mixing": {"compressor": compressor, **mixing}}
+    )
     if weighs:
         optimizer.add_tokens([8, 1, 3][dist.get_rank()])
     torch.manual_seed(dist.get_rank())
@@ -113,6 +115,31 @@ class CompressorsTest(unittest.TestCase):
         )
         widest = plugin("top_k", fraction=0.001, chunk=65536)
         self.compare(widest, torch.float32, torch.randn, 0, shapes=[(70000,)])
+
+    @on(3)
+    def test_hadamard(self):
+        for bits in 8, 4, 3, 2, 1:
+            compressor = plugin("hadamard", bits=bits)
+            for memory in 0, 1:
+                self.compare(compressor, torch.float64, with_ties, 1e-12, memory=memory)
+        self.compare(plugin("dct", of=compressor, per_tile=True), torch.float64, torch.randn, 1e-12)
+        wanted, got = (
+            compressed_mean(compressor, device, torch.float32, with_overflows, memory=0)
+            for device in ("cpu", "cuda")
+        )
+        self.assertTrue(torch.equal(got.isfinite(), wanted.isfinite()))
+
+    def test_a_cpu_and_a_gpu_decode_hadamard_to_the_same_bits(self):
+        def work():
+            own = ["cpu", "cuda"][dist.get_rank()]
+            for bits in 8, 3, 1:
+                compressor = plugin("hadamard", bits=bits)
+                means = [compressed_mean(compressor, own, torch.float32, torch.randn, memory=0)]
+                first = [*means]
+                dist.broadcast_object_list(first)
+                self.assertTrue(torch.equal(means[0], first[0]))
+
+        run(2, work, backend="gloo")
 
     def test_a_gpu_reads_the_messages_of_a_cpu_and_writes_them(self):
         def work():

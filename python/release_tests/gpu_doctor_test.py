@@ -144,7 +144,7 @@ class FaultyGpuTest(unittest.TestCase):
 
     @on(1)
     def test_an_average_that_is_biased_or_differs_between_the_sites(self):
-        with faulty_gpus.RoundingIsFloor():
+        with faulty_gpus.FloorIsCeiling():
             (biased,) = verdicts("compressed_average")
         self.assertRegex(biased, "^failed: .* from the exact average")
         with faulty_gpus.SumsAreOneUnitOff():

@@ -1,6 +1,7 @@
 """method="auto" in one job, on the referee's GPUs and over NCCL."""
 
 import math
+import os
 import unittest
 import warnings
 from unittest import mock
@@ -17,6 +18,7 @@ from full_gpus import save_alone_beside_full_caches
 from staged_jobs import (
     CHANGE,
     count_models,
+    flat_gradient,
     load,
     on_nodes_of,
     recipes_of,
@@ -65,6 +67,43 @@ class AllReduceTest(unittest.TestCase):
             train(*loop[:2], range(2))
 
 
+class QuantizedTest(unittest.TestCase):
+    def check(self, dtype, **options):
+        exact = train(*started("DDP", wide_net(dtype))[:2], range(1))
+        loop = started("DataParallel", wide_net(dtype), "quantized_allreduce", **options)
+        train(*loop[:2], range(1))
+        wanted, got = (flat_gradient(model).float() for model in (exact, loop.model))
+        self.assertLess(0.01, (got - wanted).norm() / wanted.norm())
+        self.assertLess((got - wanted).norm() / wanted.norm(), 0.2)
+        self.assertEqual(count_models(train(*loop[:2], range(1, 4))), 1)
+        loop.api.close()
+
+    @on(2)
+    def test_two_nodes(self):
+        on_nodes_of(1)
+        for dtype in torch.float32, torch.bfloat16:
+            self.check(dtype)
+
+    @on(4)
+    def test_three_unequal_nodes_and_several_buckets(self):
+        os.environ.update(GROUP_RANK=str(min(dist.get_rank(), 2)), LOCAL_WORLD_SIZE="")
+        self.check(torch.float32, bucket_cap_mb=0.001)
+
+    @on(3)
+    def test_a_plain_ddp_with_the_hook_never_makes_the_host_wait(self):
+        waits = []
+        for has_hook in False, True:
+            loop = started("DDP")
+            if has_hook:
+                starling.register_quantized_hook(loop.model, bits=3)
+            train(*loop[:2], range(3))
+            before = gpus.counts()
+            train(*loop[:2], range(3, 6))
+            waits.append((gpus.counts() - before)["host_waits"])
+        self.assertLessEqual(waits[1], waits[0])
+        self.assertEqual(count_models(loop.model), 1)
+
+
 class ChangeTest(unittest.TestCase):
     def setUp(self):
         warnings.simplefilter("ignore")
@@ -91,7 +130,7 @@ class ChangeTest(unittest.TestCase):
                 save_alone_beside_full_caches(loop.optimizer, f"barrier {width} {step}")
 
         on_nodes_of(2)
-        pretend_waits(10)
+        pretend_waits(99)
         pretend(exchange_steps=1)
         for width in 40, 1500:  # The temporaries come from either of torch's pools.
             loop = started("DataParallel", wide_net(width=width))
@@ -104,7 +143,7 @@ class ChangeTest(unittest.TestCase):
     @on(4)
     def test_the_outer_state_goes_to_the_host_if_any_gpu_lacks_room(self):
         on_nodes_of(2)
-        pretend_waits(10)
+        pretend_waits(99)
         pretend(exchange_steps=1)
         for is_full in False, dist.get_rank() == 3:
             with mock.patch.object(_stages, "has_room_on_gpu", return_value=not is_full):

@@ -208,13 +208,12 @@ class FinalAverageTest(unittest.TestCase):
             distance = (flat(outer) - exact).norm()
         with loop.api.averaged(exact=True) as average:
             assert_same(average, exact, 1e-7)
-        real = ProcessGroupCommunicator.sum
+        real = ProcessGroupCommunicator.gather_messages
         with mock.patch.object(
-            ProcessGroupCommunicator, "sum", autospec=True, side_effect=real
-        ) as sums:
+            ProcessGroupCommunicator, "gather_messages", autospec=True, side_effect=real
+        ) as gather:
             loop.api.average()
-        bits = sum(8 * call.args[1].nbytes for call in sums.call_args_list) / exact.numel()
-        self.assertLess(bits, 7)
+        self.assertEqual(8 * gather.call_args.args[1].nbytes / exact.numel(), 4.125)
         self.assertLess((flat(loop.model) - exact).norm(), 0.3 * distance)
         gathered = [torch.empty_like(exact) for _ in range(3)]
         dist.all_gather(gathered, flat(loop.model))

@@ -33,8 +33,10 @@ def replaying(change: int = CHANGE) -> dict[str, Any]:
     return {"set": {"faults": history(change)}}
 
 
-def recipes_of(loop: apis.Loop) -> list[str]:
-    return [choice.get("precision", choice["recipe"]) for choice in loop.api.history["choice"]]
+def recipes_of(loop: apis.Loop) -> list[str | int]:
+    """Gives the bits or the precision in place of an all-reduce that is not exact."""
+    choices = loop.api.history["choice"]
+    return [one.get("bits", one.get("precision", one["recipe"])) for one in choices]
 
 
 def wide_net(dtype: torch.dtype = torch.float32, width: int = 40) -> nn.Module:
@@ -44,14 +46,20 @@ def wide_net(dtype: torch.dtype = torch.float32, width: int = 40) -> nn.Module:
     return nn.Sequential(*layers, nn.Tanh(), nn.Linear(width, 3)).to(device(), dtype)
 
 
-def started(api: str, model: nn.Module | None = None, **options: Any) -> apis.Loop:
+def started(
+    api: str, model: nn.Module | None = None, method: str = "auto", **options: Any
+) -> apis.Loop:
     """`api` may also be "DDP"."""
     model = wide_net() if model is None else model
     optimizer = apis.adamw(model)
     if api != "DDP":
-        return apis.wrap(api, model, optimizer, "auto", **options)
+        return apis.wrap(api, model, optimizer, method, **options)
     ddp = DistributedDataParallel(model, **options)
     return apis.Loop(ddp, optimizer, ddp)
+
+
+def flat_gradient(model: nn.Module) -> torch.Tensor:
+    return torch.cat([parameter.grad.flatten() for parameter in model.parameters()])
 
 
 def count_models(model: nn.Module) -> int:

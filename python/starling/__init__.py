@@ -33,6 +33,7 @@ _MODULES: dict[str, str] = {
     "load": "results",
     "methods": "methods",
     "node_group": "_comm._node_group",
+    "register_quantized_hook": "_ddp._plain_hook",
     "sweep": "runs",
     "topology": "topologies",
     "train": "runs",

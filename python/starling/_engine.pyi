@@ -16,7 +16,7 @@ VERSION: str
 IDLE_PERIOD: int
 LONGEST_INTERVAL: int
 MOST_MEASURED_WORKERS: int
-MOST_TIME_OF_SUCCESSOR: float
+MOST_TIME_OF_NARROWER: float
 EXACT_METHOD: str
 BFLOAT16_METHOD: str
 RECIPE_METHOD: str
@@ -160,10 +160,39 @@ class LoopMembers:
     def agent(self) -> MembershipAgent | None: ...
     def before_step(self, step: int, transfer: TransferCallbacks) -> int | None: ...
     def sum(self, address: int, count: int, float64: bool, round: int) -> list[int]: ...
+    def gather(self, address: int, size: int) -> list[int]: ...
     def living(self) -> list[int]: ...
     def is_member(self) -> bool: ...
     def history(self) -> list[dict[str, object]]: ...
     def leave(self, waits: bool) -> None: ...
+
+class HadamardCodec:
+    """The compressor hadamard. Each tensor is an offset and a size."""
+
+    def __init__(self, bits: int, on_gpu: bool) -> None: ...
+    def bytes(self, tensors: Sequence[tuple[int, int]], is_float64: bool) -> int: ...
+    def encode(
+        self, tensors: Sequence[tuple[int, int]], values: _Buffer, seed: int, message: _Buffer
+    ) -> None: ...
+    def decode(
+        self,
+        tensors: Sequence[tuple[int, int]],
+        messages: Sequence[tuple[float, _Buffer]],
+        seed: int,
+        out: _Buffer,
+    ) -> None: ...
+
+class TwoStageAllReduce:
+    """That of comm/two_stage_all_reduce.h. The caller keeps `transport` alive."""
+
+    def __init__(
+        self, codec: HadamardCodec, transport: object, node_of_rank: list[int], rank: int, seed: int
+    ) -> None: ...
+    def begin(
+        self, step: int, number: int, weight: float, index: int, sizes: list[int], values: _Buffer
+    ) -> None: ...
+    def finish(self) -> None: ...
+    def bytes_sent(self) -> int: ...
 
 class IntervalChoice:
     """The runtime model's choice and its predictions (cluster/interval_choice.h)."""
@@ -184,6 +213,10 @@ class MethodPrediction:
     speedup: float
     is_extrapolated: bool
     timetable: IntervalChoice | None
+    wait_ms: float
+    work_ms: float
+    bits: int
+    bucket_mb: float
 
 # A job, a recipe and a model are the records of starling/_auto/_choice.py.
 class Candidate:
@@ -195,7 +228,7 @@ def all_reduce_candidate() -> Candidate: ...
 def local_steps_candidate(recipe: object) -> Candidate: ...
 def candidates_of_auto(job: object, model: object, recipe: object) -> list[Candidate]: ...
 def choose_method(
-    job: object, candidates: list[Candidate]
+    job: object, candidates: list[Candidate], running: int
 ) -> tuple[int, list[MethodPrediction]]: ...
 def predict_interval(
     job: object, recipe: object, interval: int, delay: int, trained_steps: list[int]

@@ -88,7 +88,7 @@ starling_library(
     alwayslink = True,
 )
 
-WITH_KERNELS = ["quantize", "random_k", "sign", "top_k"]
+WITH_KERNELS = ["hadamard", "quantize", "random_k", "sign", "top_k"]
 
 [genrule(
     name = name + "_gpu_as_cc",
@@ -116,6 +116,7 @@ starling_test(
         "//comm:compressor",
         "//comm:compressor_kernels",
         "//comm/compressors/bins",
+        "//comm/compressors/hadamard",
         "//comm/compressors/quantize",
         "//comm/compressors/random_k",
         "//comm/compressors/sign",

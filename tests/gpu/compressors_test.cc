@@ -146,6 +146,10 @@ TEST_F(CompressorKernelsTest, Quantize) {
   Check("quantize", "bits: 5 chunk: 1 rounding: STOCHASTIC", {300});
 }
 
+TEST_F(CompressorKernelsTest, Hadamard) {
+  for (const int bits : {8, 4, 3, 2, 1}) Check("hadamard", absl::StrCat("bits: ", bits), {7, 1501});
+}
+
 TEST_F(CompressorKernelsTest, TopK) {
   for (const char* config : {"", "fraction: 1", "fraction: 0.3 chunk: 1000 mean: SENDERS",
                              "fraction: 0.1 fixed_count: true",
@@ -167,13 +171,13 @@ TEST_F(CompressorKernelsTest, LargeTensors) {
 }
 
 TEST_F(CompressorKernelsTest, MoreMessagesThanAKernelTakes) {
-  for (const char* name : {"sign", "random_k", "quantize", "top_k"}) {
+  for (const char* name : {"sign", "random_k", "quantize", "top_k", "hadamard"}) {
     ExpectAsOnCpu(name, "", 100, DType::kF32, Values::kNormal, 130);
   }
 }
 
 TEST_F(CompressorKernelsTest, ADamagedMessageGivesANaN) {
-  for (const char* name : {"sign", "quantize", "top_k"}) {
+  for (const char* name : {"sign", "quantize", "top_k", "hadamard"}) {
     const BothSides sides(name, "", 1000, DType::kF32);
     const Twins out = RandomTwins(1000, DType::kF32, 0);
     std::vector<Twins> messages;

@@ -17,6 +17,7 @@
 #include "experiments/plan/pipeline/stages.h"
 #include "experiments/plan/simulated_parts.h"
 #include "optim/algorithm.h"
+#include "optim/two_stage_average.h"
 
 namespace starling {
 
@@ -46,7 +47,7 @@ absl::Status CountStageTraffic(const Experiment& config, const Layout& first, DT
                              static_cast<double>(std::max<int64_t>(first.size, 1)));
   if (facts.needs_topology) {
     bytes *= mixing.rounds();
-  } else if (compressor != nullptr && !compressor->summable()) {
+  } else if (AllGathersMessages(facts, compressor.get(), mixing.memory())) {
     bytes *= ReplicasOf(config) / 2.0;  // Every replica gets all messages.
   }
   if (facts.exchange.starts == Moment::kNever) bytes = 0;

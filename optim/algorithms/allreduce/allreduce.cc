@@ -8,6 +8,9 @@
 // With `compress_with_lr` a compressor gets lr g_j, and the mean is divided by lr. Its residual
 // then keeps the size that it had as a step, whatever the schedule does later.
 //
+// A blockwise compressor without error feedback takes comm/two_stage_all_reduce.h, unless messages
+// or members may be lost. Otherwise every worker gets all messages (optim/exact_average.h).
+//
 // Traffic per step: one group sum of all workers. No state beside the parameters. Takes no
 // topology.
 #include <memory>
@@ -18,6 +21,7 @@
 #include "optim/algorithm_base.h"
 #include "optim/algorithms/allreduce/allreduce.pb.h"
 #include "optim/exact_average.h"
+#include "optim/two_stage_average.h"
 
 namespace starling {
 namespace {
@@ -45,35 +49,46 @@ class Allreduce final : public AlgorithmBase {
   }
 
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
-    ASSIGN_OR_RETURN(average_, ExactAverage::Create(worker, g.type));
+    in_two_stages_ = TwoStageAverage::CreateIfPossible(worker);
+    if (in_two_stages_ == nullptr) {
+      ASSIGN_OR_RETURN(average_, ExactAverage::Create(worker, g.type));
+    }
     return AlgorithmBase::Start(worker, x, g);
   }
 
   absl::Status OnBucketReady(const StepInfo& info, int b) override {
     if (scales()) ops::Scale(info.lr, g(b));
+    if (in_two_stages_ != nullptr) return in_two_stages_->Begin(info.step, b, g(b));
     return average_->Begin(info.step, b, g(b));
   }
 
   absl::Status OnStepEnd(const StepInfo& info) override {
     return UpdateByMeanGradient(info, [&](int b) -> absl::Status {
-      RETURN_IF_ERROR(average_->End(b));
+      RETURN_IF_ERROR(in_two_stages_ != nullptr ? in_two_stages_->End() : average_->End(b));
       if (scales()) ops::Scale(info.lr > 0 ? 1 / info.lr : 0, g(b));
       return absl::OkStatus();
     });
   }
 
   absl::Status OnMembership(const Membership& membership) override {
-    average_->SetMembers(membership);
+    if (in_two_stages_ != nullptr) {
+      in_two_stages_->SetMembers(membership.living());
+    } else {
+      average_->SetMembers(membership);
+    }
     return absl::OkStatus();
   }
 
-  absl::Status VisitState(StateVisitor* visitor) override { return average_->VisitState(visitor); }
+  absl::Status VisitState(StateVisitor* visitor) override {
+    return average_ == nullptr ? absl::OkStatus() : average_->VisitState(visitor);
+  }
 
  private:
   bool scales() const { return compress_with_lr_ && worker().mixing.compressor != nullptr; }
 
   const bool compress_with_lr_;
-  std::unique_ptr<ExactAverage> average_;
+  std::unique_ptr<ExactAverage> average_;  // One of these two is null.
+  std::unique_ptr<TwoStageAverage> in_two_stages_;
 };
 
 STARLING_REGISTER_PLUGIN(

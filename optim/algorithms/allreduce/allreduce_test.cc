@@ -1,5 +1,6 @@
 #include <vector>
 
+#include "core/create_from_text.h"
 #include "gtest/gtest.h"
 #include "optim/testing/algorithm_conformance.h"
 #include "optim/testing/algorithm_testing.h"
@@ -48,6 +49,28 @@ TEST(Allreduce, ALearningRateOfZeroMovesNothingAndSpoilsNothing) {
   ++run.steps;
   run.lr = [](int64_t step) { return step == 0 ? 0 : 0.1; };
   EXPECT_TRUE(SameBits(Train(run)->x, expected));
+}
+
+TEST(Allreduce, InTwoStagesWorkersStayEqualAndNearTheExactRun) {
+  const auto compressor = CreateFromText<Compressor>("hadamard", "bits: 8").value();
+  TestRun run = RunOver(TestTopology("complete", 5), "allreduce", "");
+  run.steps = 12;
+  run.changes = {{3, {2}}, {6, {1, 2, 3}}, {9, {}}};
+  const Matrix exact = Train(run)->x;
+  run.mixing.compressor = compressor.get();
+  run.mixing.memory = 0;
+  const auto in_two_stages = Train(run);
+  const Matrix& x = in_two_stages->x;
+  EXPECT_TRUE(SameBits(x, Matrix(x.size(), x[0])));
+  EXPECT_LT(RelativeDifference(x, exact), 0.01);
+
+  run.mixing.overlap = false;
+  run.restart_after = 5;
+  EXPECT_TRUE(SameBits(Train(run)->x, x));
+
+  run.restart_after = 0;
+  run.mixing.memory = 1;
+  EXPECT_LT(in_two_stages->bytes_sent, 0.6 * Train(run)->bytes_sent);
 }
 
 }  // namespace

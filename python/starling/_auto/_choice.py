@@ -25,13 +25,8 @@ class BucketShares(NamedTuple):
 
     overlap_share: float
     last_bucket_share: float
-
-
-class TimeShares(NamedTuple):
-    """The times of two other all-reduces, over that of the exact one among all processes."""
-
-    bfloat16: float
-    in_node: float
+    number: int
+    may_merge: bool
 
 
 @dataclasses.dataclass(frozen=True)
@@ -45,12 +40,13 @@ class Measurement:
     ms_per_mb: float
     model_mb: float
     run_steps: int = 0
-    buckets: BucketShares | None = None  # Without these two, the chooser assumes usual ones.
-    shares: TimeShares | None = None
+    buckets: BucketShares | None = None  # Without them, the chooser assumes usual ones.
+    node_time_share: float = 0
     most_overlap_ms: float = math.inf
     jitter_ms: float = 0
     overhead_ms: float = 0
     all_reduce_work_ms: float = 0
+    quantized_excess_ms: float = 0
 
 
 @dataclasses.dataclass(frozen=True)
@@ -118,7 +114,7 @@ class Job(NamedTuple):
     def all_reduce_if_as_good(self) -> _engine.MethodPrediction | None:
         """Returns the prediction for all-reduce, if method="auto" would not leave it."""
         candidates = [_engine.all_reduce_candidate(), _engine.local_steps_candidate(self.recipe)]
-        chosen, predictions = _engine.choose_method(self.times, candidates)
+        chosen, predictions = _engine.choose_method(self.times, candidates, 0)
         exact = predictions[0]
         return exact if chosen == 0 and exact.speedup > 1 else None
 

@@ -4,10 +4,10 @@ import contextlib
 import math
 import time
 from pathlib import Path
+from typing import NamedTuple
 
 import torch
 
-from starling._auto._choice import TimeShares
 from starling._base.gpu import _device
 from starling._comm._communicator import Call, Communicator
 
@@ -15,8 +15,16 @@ _FEWEST_ENTRIES = 1 << 12
 _MOST_ENTRIES = 1 << 22
 _GROWTH = 4
 _ENOUGH_MS = 50
+_LINK_PROBE_MS = 20
 _REPEATS = 3
 _FLOAT32_BYTES = 4
+
+
+class Link(NamedTuple):
+    """What an all-reduce takes, without the waits for a core."""
+
+    latency_ms: float
+    ms_per_mb: float  # of the values
 
 
 def _entries(size: float) -> int:
@@ -38,6 +46,7 @@ class Probe:
     def __init__(self, job: Communicator, device: torch.device) -> None:
         self._job = job
         self._device = device
+        self.spent_ms = 0.0
 
     def _zeros(self, entries: int) -> torch.Tensor:
         return torch.zeros(entries, device=self._device)
@@ -49,6 +58,7 @@ class Probe:
         comm.sum(values)
         _device.synchronize(self._device)
         rows = self._job.checked_barrier(Call.PROBE, math.ceil(1e9 * (time.perf_counter() - begin)))
+        self.spent_ms += max(nanoseconds for (nanoseconds,) in rows) / 1e6
         return min(nanoseconds for (nanoseconds,) in rows) / 1e6
 
     def _best_ms(self, comm: Communicator, values: torch.Tensor) -> float:
@@ -73,31 +83,30 @@ class Probe:
                 return extrapolated_seconds(transfer_ms, entries) >= seconds
             entries = min(_GROWTH * entries, _entries(size))
 
-    def _latency_ms(self) -> float:
-        """Leaves out the time in which the threads have waited for a core."""
+    def _latency_ms(self) -> tuple[float, float]:
+        """Returns it without and with the time in which the threads have waited for a core."""
         before = _nanoseconds_without_core()
         ms = self._time_once(self._job, self._zeros(1))
         rows = self._job.checked_barrier(Call.PROBE, _nanoseconds_without_core() - before)
-        return max(0, ms - sum(nanoseconds for (nanoseconds,) in rows) / 1e6)
+        return max(0, ms - sum(nanoseconds for (nanoseconds,) in rows) / 1e6), ms
 
-    def link_ms(self, size: float, messages: float) -> float:
-        """Returns what the link alone would take for all-reduces with `size` bytes in all.
-
-        A crowded processor delays each message, but hardly slows a long one.
-        """
-        latency_ms = min(self._latency_ms() for _ in range(_REPEATS))
+    def time_link(self) -> Link:
+        """A crowded processor delays each message, but hardly slows one that is long enough."""
+        latencies_ms, delays_ms = zip(*(self._latency_ms() for _ in range(_REPEATS)), strict=True)
+        enough_ms = _LINK_PROBE_MS + _GROWTH * max(delays_ms)
         entries = _FEWEST_ENTRIES
-        while entries < _MOST_ENTRIES:
-            if self._time_once(self._job, self._zeros(entries)) > _ENOUGH_MS + 2 * latency_ms:
-                break
-            entries *= _GROWTH
-        transfer_ms = max(0, self._best_ms(self._job, self._zeros(entries)) - latency_ms)
-        return messages * latency_ms + transfer_ms * size / (_FLOAT32_BYTES * entries)
+        ms = self._time_once(self._job, self._zeros(entries))
+        while entries < _MOST_ENTRIES and ms < enough_ms / 2:
+            entries = min(math.ceil(entries * min(enough_ms / ms, _GROWTH)), _MOST_ENTRIES)
+            ms = self._time_once(self._job, self._zeros(entries))
+        ms = min(ms, self._time_once(self._job, self._zeros(entries)))
+        transfer_ms = max(ms - min(delays_ms), ms / _GROWTH)
+        return Link(min(latencies_ms), transfer_ms * 1e6 / (_FLOAT32_BYTES * entries))
 
-    def time_shares(self, node: Communicator | None, size: float, ms: float) -> TimeShares:
-        """Takes the bytes of a step's all-reduce and its time, of which it sends only a part."""
-        values = self._zeros(_entries(size * min(1, _ENOUGH_MS / max(ms, 1e-3))))
-        exact_ms = self._best_ms(self._job, values)
-        bfloat16_ms = self._best_ms(self._job, values.bfloat16())
-        in_node_ms = 0 if node is None else self._best_ms(node, values)
-        return TimeShares(max(bfloat16_ms / exact_ms, 0.5), in_node_ms / exact_ms)
+    def time_share_of_node(self, node: Communicator, link: Link) -> float:
+        """Returns the time of a long all-reduce over `node`, over that of one in the job."""
+        entries = _entries(1e6 * _ENOUGH_MS / link.ms_per_mb)
+        transfer_ms = self._best_ms(node, self._zeros(entries)) - self._best_ms(
+            node, self._zeros(1)
+        )
+        return max(0, transfer_ms) * 1e6 / (_FLOAT32_BYTES * entries * link.ms_per_mb)

@@ -1,9 +1,11 @@
 """The messages in which method="auto" tells why it stays with all-reduce, or leaves it."""
 
+import json
+
 from starling import _engine
 from starling._auto._report import EXTRAPOLATION, PrintedGoodput, describe_range, print_message
 from starling._auto._wait_review import Waits
-from starling._method.plan._stages import ALL_REDUCE
+from starling._method.plan._stages import ALL_REDUCE, BITS, QUANTIZED
 
 _LONG_WAIT = 0.25  # as a share of the step
 _TO_STAY_EXACT = f'method="{ALL_REDUCE}" to stay exact'
@@ -12,6 +14,11 @@ _TO_STAY_EXACT = f'method="{ALL_REDUCE}" to stay exact'
 def _describe_wait(waits: Waits) -> str:
     step_ms = waits.compute_ms + waits.wait_ms
     return f"has waited for {waits.share:.0%} of a step of {step_ms:,.1f} ms"
+
+
+def _describe_width(all_reduce: _engine.MethodPrediction) -> str:
+    is_exact = all_reduce.method == _engine.EXACT_METHOD
+    return "Exact all-reduce" if is_exact else all_reduce.method.capitalize()
 
 
 class StageReport:
@@ -29,10 +36,12 @@ class StageReport:
             print_message(sentences)
 
     def _describe_all_reduce(self, chosen: _engine.MethodPrediction) -> list[str]:
-        is_exact = chosen.method == _engine.EXACT_METHOD
-        settings = "{}" if is_exact else '{"mixing.precision": "BF16"}'
+        recipe = QUANTIZED if chosen.bits else ALL_REDUCE
+        settings: dict[str, object] = {BITS: chosen.bits} if chosen.bits else {}
+        if chosen.method == _engine.BFLOAT16_METHOD:
+            settings = {"mixing.precision": "BF16"}
         return [
-            f'auto has chosen method="{ALL_REDUCE}", set={settings} for {self._processes} '
+            f'auto has chosen method="{recipe}", set={json.dumps(settings)} for {self._processes} '
             f"workers, with an expected goodput of {chosen.goodput:.2f}.",
             f"The expected speed-up over the fastest worker alone is {chosen.speedup:.2f}.",
             describe_range(chosen.speedup, self._processes, chosen.goodput),
@@ -53,7 +62,7 @@ class StageReport:
     ) -> None:
         sentences = [f"Exact all-reduce {_describe_wait(waits)}."]
         if running.method != _engine.EXACT_METHOD:
-            sentences = [f"All-reduce in bfloat16 {_describe_wait(waits)}, and auto keeps it."]
+            sentences = [f"{_describe_width(running)} {_describe_wait(waits)}, and auto keeps it."]
         elif is_on_one_machine:
             sentences.append("On one machine auto stays exact.")
             if waits.share >= _LONG_WAIT:
@@ -61,7 +70,7 @@ class StageReport:
         elif gain > 1:
             sentences.append("Too little of that is due to the link, so auto stays exact.")
         else:
-            sentences.append("No other method should reach a loss 10% sooner, so auto stays exact.")
+            sentences.append("No other method should reach a loss 5% sooner, so auto stays exact.")
         self._tell_choice(running, sentences)
 
     def tell_obstacle(self, obstacle: str) -> None:
@@ -70,13 +79,20 @@ class StageReport:
             self._tell([f"auto will make no local steps, which this script rules out: {obstacle}."])
 
     def tell_change(
-        self, chosen: _engine.MethodPrediction, gain: float, waits: Waits, step: int
+        self,
+        running: _engine.MethodPrediction,
+        chosen: _engine.MethodPrediction,
+        waits: Waits,
+        step: int,
     ) -> None:
-        sooner = f"should reach a loss {1 - 1 / gain:.0%} sooner"
-        if chosen.timetable is None:
+        sooner = f"should reach a loss {1 - running.speedup / chosen.speedup:.0%} sooner"
+        if chosen.method == _engine.EXACT_METHOD:
+            self._tell_choice(chosen, [f"The link is faster, so it is exact from step {step} on."])
+        elif chosen.timetable is None:
+            width = chosen.method.removeprefix("all-reduce ")
             sentences = [
-                f"Exact all-reduce {_describe_wait(waits)}.",
-                f"From step {step} on, gradients travel in bfloat16, which {sooner}.",
+                f"{_describe_width(running)} {_describe_wait(waits)}.",
+                f"From step {step} on, gradients travel {width}, which {sooner}.",
                 f"To fix the choice, pass those arguments, or {_TO_STAY_EXACT}.",
             ]
             self._tell_choice(chosen, sentences)
@@ -89,7 +105,11 @@ class StageReport:
             ]
             self._tell(sentences)
 
+    def tell_quantized_start(self, bits: int, seconds: float) -> None:
+        cause = f"an exact one would take over {seconds:g} s"
+        self._tell([f"auto begins with all-reduce in {bits} bits, because {cause}."])
+
     def tell_slow_link(self, seconds: float) -> None:
-        cause = f"one all-reduce would take over {seconds:g} s"
+        cause = f"one all-reduce would take over {seconds:g} s even if it were quantized"
         choice = f"auto makes local steps between the nodes, because {cause}."
         self._tell([choice, f"{self._to_fix_recipe}, or {_TO_STAY_EXACT}."])

@@ -17,7 +17,7 @@ _FIRST_STEPS = 7  # The very first one has no period.
 _WINDOW_STEPS = 4
 _WINDOW_MS = 2e3
 
-# The change is final, so the link must stay slow for a share of the run so far, within limits.
+# Local steps are final, so the link must stay slow for a share of the run so far, within limits.
 _PATIENCE_SHARE = 0.1
 _LEAST_PATIENCE_MS = 1e4
 _MOST_PATIENCE_MS = 6e5
@@ -61,10 +61,9 @@ class WaitReview:
         self.forget_slow_windows()
 
     def restart(self) -> None:
-        """Begins with a later window, as after a change of the method."""
+        """Follows a change of the method. The first steps begin again unless they are complete."""
         self._incomplete.clear()
         self._begin_window()
-        self._is_first = False
         self.forget_slow_windows()
 
     def _begin_window(self) -> None:
@@ -135,10 +134,11 @@ class WaitReview:
         self._begin_window()
         return waits
 
-    def has_lasted(self, waits: Waits) -> bool:
+    def has_lasted(self, waits: Waits, is_final: bool) -> bool:
         """Counts a later window in which another method would have paid."""
         self._slow_windows += 1
         self._slow_ms += waits.window_ms
         patience_ms = _PATIENCE_SHARE * (self._run_ms - self._slow_ms)
         patience_ms = min(max(patience_ms, _LEAST_PATIENCE_MS), _MOST_PATIENCE_MS)
-        return self._slow_windows >= _FEWEST_SLOW_WINDOWS and self._slow_ms >= patience_ms
+        is_long = self._slow_ms >= patience_ms or not is_final
+        return self._slow_windows >= _FEWEST_SLOW_WINDOWS and is_long

@@ -8,12 +8,12 @@ class StepTimes(NamedTuple):
 
     number: float = 0  # from 1 on, and 0 if there is no step to report
     period_ms: float = 0  # since the step before
-    wait_ms: float = 0  # between sending the last bucket and the mean
+    wait_ms: float = 0  # for the other processes and the link
     overlap_ms: float = 0  # between the first bucket and the last
     reductions: float = 0
-    # On a CPU, the script would not need these two parts of the period either.
-    work_ms: float = 0  # to send the buckets
-    overhead_ms: float = 0  # the rest of Starling's code
+    # The script would not need these two parts of the period either.
+    work_ms: float = 0  # to convert and to send the buckets
+    overhead_ms: float = 0  # the rest of Starling's code, on a CPU
 
     @property
     def alone_ms(self) -> float:

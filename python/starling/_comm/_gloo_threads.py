@@ -2,7 +2,12 @@
 
 import contextlib
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+
+import torch
+import torch.distributed as dist
+
+Messages = Sequence[tuple[int, torch.Tensor]]  # each with a rank in the group
 
 
 def _set_policy(policy: int) -> None:
@@ -25,3 +30,19 @@ def without_preemption() -> Iterator[None]:
         yield
     finally:
         _set_policy(os.SCHED_OTHER)
+
+
+def post(
+    group: "dist.ProcessGroup", receives: Messages, sends: Messages, tag: int = 0
+) -> list["dist.Work"]:
+    """Starts the receives and then the sends, each at the beginning of a time slice.
+
+    A thread that has used up its slice is preempted while it holds the lock that gloo's spins for.
+    """
+    works = []
+    os.sched_yield()
+    for start, messages in (group.recv, receives), (group.send, sends):
+        for rank, message in messages:
+            works.append(start([message], rank, tag))
+            os.sched_yield()
+    return works

@@ -15,13 +15,12 @@ from starling._comm._worker_mesh import check_distributed, gather
 class NodeLayout(NamedTuple):
     """The workers that group="node" makes of a job."""
 
-    machines: int
-    parts: list[list[int]]  # the ranks of each
+    machines: list[list[int]]  # the ranks of each
+    parts: list[list[int]]
 
     @property
     def node_of_rank(self) -> list[int]:
-        by_rank = {rank: node for node, part in enumerate(self.parts) for rank in part}
-        return [node for _, node in sorted(by_rank.items())]
+        return _nodes.index_by_rank(self.parts)
 
 
 # By the job's default group. Every wrapper shares it, because a group over NCCL costs GPU memory.
@@ -40,7 +39,7 @@ def layout_of_job(device: torch.device) -> NodeLayout:
         nodes = _nodes.ranks_by_node(
             dict(enumerate(gather(_nodes.ProcessLocation.of_process, device)))
         )
-        _layouts[job] = NodeLayout(len(nodes), _nodes.equal_parts(nodes))
+        _layouts[job] = NodeLayout(nodes, _nodes.equal_parts(nodes))
     return _layouts[job]
 
 

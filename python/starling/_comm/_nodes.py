@@ -34,6 +34,11 @@ def ranks_by_node(places: Mapping[int, ProcessLocation]) -> list[list[int]]:
     return sorted(node for of_place in nodes for node in of_place)
 
 
+def index_by_rank(nodes: list[list[int]]) -> list[int]:
+    by_rank = {rank: index for index, node in enumerate(nodes) for rank in node}
+    return [index for _, index in sorted(by_rank.items())]
+
+
 def equal_parts(nodes: list[list[int]]) -> list[list[int]]:
     """Cuts unequal nodes into the largest parts of one size."""
     size = math.gcd(*map(len, nodes))

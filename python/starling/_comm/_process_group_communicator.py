@@ -28,6 +28,8 @@ from starling._comm._stream_timeouts import InFlight, StreamTimeoutMonitor
 from starling._comm._worker_mesh import WorkerMesh
 
 _T = TypeVar("_T")
+_Messages = list[tuple[int, torch.Tensor]]  # each with the worker at its other end
+_Works = list[tuple["dist.Work", Sequence[int]]]  # each with the workers that it waits for
 
 # Tags of gloo's messages beside the engine's, which have tag 0.
 _CLOSE_TAG = 1
@@ -59,7 +61,7 @@ def _await_close(works: list["dist.Work"], groups: list["dist.ProcessGroup"]) ->
 class _Exchange:
     """The operations of one posted exchange or collective, and the tensors that they use."""
 
-    works: list[tuple["dist.Work", Sequence[int]]]  # each with the workers that it waits for
+    works: _Works
     tensors: list[torch.Tensor]  # kept alive until the works have ended
     staged_receives: list[tuple[torch.Tensor, torch.Tensor]]  # (destination, staging buffer)
     uses_gpu_values: bool = False  # which the script's stream may read or write next
@@ -100,6 +102,8 @@ class ProcessGroupCommunicator(Communicator):
         # Values that lie elsewhere are copied: gloo sends from CPU memory only, NCCL from a GPU's.
         self._device = torch.device("cpu") if self._is_gloo else device
         self._others = [worker for worker in range(mesh.workers) if worker != mesh.worker]
+        in_group = {rank: index for index, rank in enumerate(sorted(mesh.peer_ranks))}
+        self._group_ranks = [in_group[rank] for rank in mesh.peer_ranks]  # by worker
         self._piece_bytes = _PIECE_BYTES if in_pieces else 1 << 62
         self._pending: dict[int, _Exchange] = {}
         self._download_stream: torch.cuda.Stream | None = None
@@ -242,17 +246,44 @@ class ProcessGroupCommunicator(Communicator):
             [(worker, _device.view(buffer)) for worker, buffer in receives],
         )
 
-    def _exchange(
-        self, sends: list[tuple[int, torch.Tensor]], receives: list[tuple[int, torch.Tensor]]
-    ) -> int:
+    def _exchange(self, sends: _Messages, receives: _Messages) -> int:
         exchange = _Exchange([], [], [])
+        incoming, outgoing = (
+            [
+                (worker, self._stage(message.view(torch.uint8), exchange, messages is receives))
+                for worker, message in messages
+            ]
+            for messages in (receives, sends)
+        )
+        self._peers.update(worker for worker, _ in receives + sends)
+        post = self._post_on_host if self._is_gloo else self._post_in_batches
+        exchange.works = post(incoming, outgoing)
+        if _timeline.recording is not None:
+            sent = sum(len(message) for _, message in outgoing)
+            peers_of = {"to": [to for to, _ in sends], "from": [sender for sender, _ in receives]}
+            detail = id(exchange), "send and receive", {"bytes": sent, **peers_of}
+            _timeline.recording.add(_timeline.POSTED, detail)
+        return self._register(exchange)
+
+    def _post_on_host(self, receives: _Messages, sends: _Messages) -> _Works:
+        incoming, outgoing = (
+            [(worker, piece) for worker, message in messages for piece in self._pieces(message)]
+            for messages in (receives, sends)
+        )
+        peers = [worker for worker, _ in incoming + outgoing]
+        in_group = (
+            [(self._group_ranks[worker], piece) for worker, piece in messages]
+            for messages in (incoming, outgoing)
+        )
+        works = self._start(sorted(set(peers)), _gloo_threads.post, self._main, *in_group)
+        return [(work, [peer]) for work, peer in zip(works, peers, strict=True)]
+
+    def _post_in_batches(self, receives: _Messages, sends: _Messages) -> _Works:
         batches: dict[int, list[tuple[int, dist.P2POp]]] = collections.defaultdict(list)
         for function, messages in (dist.irecv, receives), (dist.isend, sends):
             offsets: collections.Counter[int] = collections.Counter()  # by worker
             for worker, message in messages:
-                values = message.view(torch.uint8)
-                staged = self._stage(values, exchange, is_received=function is dist.irecv)
-                for piece in self._pieces(staged):
+                for piece in self._pieces(message):
                     operation = dist.P2POp(
                         function, piece, self._mesh.peer_ranks[worker], self._main
                     )
@@ -266,22 +297,17 @@ class ProcessGroupCommunicator(Communicator):
             if links:
                 peers = [worker for worker, _ in receives + sends]
                 self._start(peers, self._await_first_use, self._timeouts, links)
+        posted: _Works = []
         for _, batch in sorted(batches.items()):
             peers = [worker for worker, _ in batch]
             operations = [operation for _, operation in batch]
-            self._peers.update(peers)
             awaited = sorted(set(peers))
             works = self._start(awaited, dist.batch_isend_irecv, operations)
             if len(works) == len(peers):
-                exchange.works += [(work, [peer]) for work, peer in zip(works, peers, strict=True)]
+                posted += [(work, [peer]) for work, peer in zip(works, peers, strict=True)]
             else:  # The backend has coalesced the batch.
-                exchange.works += [(work, awaited) for work in works]
-        if _timeline.recording is not None:
-            sent = sum(tensor.numel() for tensor in exchange.tensors[len(receives) :])
-            peers_of = {"to": [to for to, _ in sends], "from": [sender for sender, _ in receives]}
-            detail = id(exchange), "send and receive", {"bytes": sent, **peers_of}
-            _timeline.recording.add(_timeline.POSTED, detail)
-        return self._register(exchange)
+                posted += [(work, awaited) for work in works]
+        return posted
 
     def _pieces(self, values: torch.Tensor) -> Sequence[torch.Tensor]:
         count = self._piece_bytes // values.element_size()
@@ -312,22 +338,34 @@ class ProcessGroupCommunicator(Communicator):
         work = self._start(self._others, self._main.allreduce, [values])
         return self._register(_Exchange([(work, self._others)], [values], []))
 
-    def wait_for_step(self, handles: Sequence[int]) -> None:
-        """Waits for all buckets of a backward pass, which the watchdog counts as a step."""
+    def wait_in_step(self, handle: int) -> None:
+        """Waits for a part of a backward pass, which `wait_for_step` ends."""
         self.progress.set_in_step(True)
+        if _timeline.recording is not None or self._pending[handle].staged_receives:
+            self.wait(handle)
+        else:
+            self._await_works(self._pending[handle])
+            del self._pending[handle]
+
+    def wait_for_step(self, handles: Sequence[int]) -> None:
+        """Waits for the rest of a backward pass, which the watchdog counts as a step."""
         with self.progress.ending_step():
             for handle in handles:
-                if _timeline.recording is not None or self._pending[handle].staged_receives:
-                    self.wait(handle)
-                else:
-                    self._await_works(self._pending[handle])
-                    del self._pending[handle]
+                self.wait_in_step(handle)
 
     def gather(self, row: torch.Tensor) -> torch.Tensor:
         """Returns the table of all workers' rows, which are small and on the host."""
         table = row.new_zeros(self._mesh.workers, len(row))
         table[self._mesh.worker] = row
         return self.sum(table.view(-1)).view_as(table)
+
+    def gather_messages(self, message: torch.Tensor) -> list[torch.Tensor]:
+        """Returns all workers' messages, which are equally long."""
+        received = [(worker, torch.empty_like(message)) for worker in self._others]
+        self.wait(self._exchange([(worker, message) for worker in self._others], received))
+        messages = [other for _, other in received]
+        messages.insert(self._mesh.worker, message)
+        return messages
 
     def wait(self, handle: int) -> None:
         exchange = self._pending[handle]
@@ -408,7 +446,7 @@ class ProcessGroupCommunicator(Communicator):
 
     def broadcast(self, tensor: torch.Tensor, worker: int = 0) -> None:
         options = dist.BroadcastOptions()
-        options.rootRank = sorted(self._mesh.peer_ranks).index(self._mesh.peer_ranks[worker])
+        options.rootRank = self._group_ranks[worker]
         flat = tensor.reshape(-1).contiguous()
         self.wait(
             self._collective(
@@ -482,12 +520,10 @@ class ProcessGroupCommunicator(Communicator):
 
     def _exchange_close_messages(self) -> None:
         # gloo resets a connection when it closes it, which loses what the peer has not received.
-        ranks = sorted(self._mesh.peer_ranks)
         works = []
         for worker, post in itertools.product(self._peers, (self._main.recv, self._main.send)):
             with contextlib.suppress(RuntimeError):
-                group_rank = ranks.index(self._mesh.peer_ranks[worker])
-                works.append(post([self._byte()], group_rank, _CLOSE_TAG))
+                works.append(post([self._byte()], self._group_ranks[worker], _CLOSE_TAG))
         groups = [group for _, group in self._all_groups()]
         if self._is_abandoned:
             thread = threading.Thread(

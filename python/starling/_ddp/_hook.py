@@ -1,14 +1,15 @@
 """The communication hook of method="auto", which averages a bucket and times the wait."""
 
+import contextlib
 from collections.abc import Callable
 from typing import NamedTuple
 
 import torch
 import torch.distributed as dist
 
-from starling._base.gpu._instants import Instant
 from starling._comm._communicator import Call
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
+from starling._ddp._quantized import Messages, Pass, Placement, QuantizedAllReduce
 from starling._ddp._wait_meter import WaitMeter
 from starling._method.engine._session import Session
 from starling._model._hooks import not_compiled
@@ -19,8 +20,26 @@ class _InFlight(NamedTuple):
 
     gradients: torch.Tensor
     sent: torch.Tensor
-    handle: int
+    handle: int | None  # unless it is quantized
     mean: "torch.futures.Future[torch.Tensor]"
+
+
+class _StepTransport:
+    """Carries the messages of a quantized all-reduce, and times its waits if it has a meter."""
+
+    def __init__(self, comm: ProcessGroupCommunicator) -> None:
+        self._comm = comm
+        self.meter: WaitMeter | None = None
+
+    def exchange(self, sends: Messages, receives: Messages) -> int:
+        return self._comm.exchange(sends, receives)
+
+    def wait(self, handle: int) -> None:
+        with self.waiting():
+            self._comm.wait_in_step(handle)
+
+    def waiting(self) -> contextlib.AbstractContextManager[None]:
+        return contextlib.nullcontext() if self.meter is None else self.meter.waiting()
 
 
 class GradientHook:
@@ -35,24 +54,40 @@ class GradientHook:
         self.comm = comm
         self.processes = comm.progress.mesh.workers
         self.passes = 0  # the backward passes that it has averaged
-        self.bytes_sent = 0
+        self._bytes_sent = 0  # apart from those of `_quantized`
         self.means: list[torch.Tensor] = []  # DDP's buckets, as the last pass has left them
         self._session = session
         self._sends_bfloat16 = False
-        self._meter: WaitMeter | None = None
+        self._quantized: QuantizedAllReduce | None = None
+        self._transport = _StepTransport(comm)
+        self._pass = Pass(0, 0)
         self._before_pass: Callable[[], None] | None = None
         self._of_active: bool | None = None  # who counts in the mean, inside join()
         self._is_finished = False
         self.are_all_active = True  # in the last pass
         self._divisor = self.processes
         self._in_flight: list[_InFlight] = []
-        self._first_bucket: Instant = 0.0
 
     def set_bfloat16(self, sends_bfloat16: bool) -> None:
         self._sends_bfloat16 = sends_bfloat16
 
+    def set_bits(self, bits: int, placement: Placement, seed: int) -> None:
+        """With 0 bits, it does not quantize."""
+        if bits != (self._quantized.bits if self._quantized else 0):
+            self._bytes_sent = self.bytes_sent
+            self._quantized = None
+            if bits:
+                self._quantized = QuantizedAllReduce(bits, self._transport, placement, seed)
+
+    @property
+    def bytes_sent(self) -> int:
+        return self._bytes_sent + (self._quantized.bytes_sent if self._quantized else 0)
+
+    def begin_step(self, step: int) -> None:
+        self._pass = Pass(step, 0)
+
     def set_meter(self, meter: WaitMeter | None) -> None:
-        self._meter = meter
+        self._transport.meter = meter
 
     def call_before_passes(self, callback: Callable[[], None] | None) -> None:
         """All processes call `callback` together, so it may communicate."""
@@ -75,59 +110,56 @@ class GradientHook:
         if self._before_pass is not None:
             self._before_pass()
         if self._of_active is not None:
-            rows = self.comm.checked_barrier(Call.JOIN, not self._is_finished)
-            active = sum(is_active for (is_active,) in rows)
+            rows = self.comm.checked_barrier(Call.JOIN, not self._is_finished, *self._pass)
+            active = sum(is_active for is_active, _, _ in rows)
+            self._pass = max(Pass(*row[1:]) for row in rows)  # A finished process makes no steps.
             self.are_all_active = active == self.processes
             self._divisor = active if self._of_active else self.processes
 
     @not_compiled
     def average(self, bucket: dist.GradBucket) -> torch.futures.Future[torch.Tensor]:
         try:
-            if self._meter is not None:
-                return self._timed_average(bucket, self._meter)
-            mean = self._send(bucket)
-            if bucket.is_last():
-                self._receive()
+            meter = self._transport.meter
+            with contextlib.nullcontext() if meter is None else meter.in_hook(bucket.is_last()):
+                mean = self._send(bucket)
+                if bucket.is_last():
+                    self._receive()
             return mean
         except BaseException:
             with self._session.abort_on_error():  # The others must hear of it at once.
                 self.comm.abort()
                 raise
 
-    def _timed_average(
-        self, bucket: dist.GradBucket, meter: WaitMeter
-    ) -> "torch.futures.Future[torch.Tensor]":
-        with meter.sending():
-            mean = self._send(bucket)
-        if bucket.index() == 0:
-            self._first_bucket = meter.now()
-        if bucket.is_last():
-            with meter.waiting(self._first_bucket):
-                self._receive()
-        return mean
-
     def _send(self, bucket: dist.GradBucket) -> "torch.futures.Future[torch.Tensor]":
         if bucket.index() == 0:
             self._begin_pass()
         gradients = bucket.buffer()
         mean: torch.futures.Future[torch.Tensor] = torch.futures.Future()
+        if self._quantized is not None and not gradients.is_sparse:
+            self._in_flight.append(_InFlight(gradients, gradients, None, mean))
+            self._quantized.start(bucket, self._pass, self._divisor)
+            return mean
         gradients.mul_(1 / self._divisor)  # A division would not give DDP's bits.
         sent = gradients
         if self._sends_bfloat16 and gradients.element_size() > 2 and not gradients.is_sparse:
             sent = gradients.bfloat16()
         self._in_flight.append(_InFlight(gradients, sent, self.comm.start_step_sum(sent), mean))
         if not sent.is_sparse:
-            self.bytes_sent += 2 * (self.processes - 1) * sent.nbytes // self.processes
+            self._bytes_sent += 2 * (self.processes - 1) * sent.nbytes // self.processes
         return mean
 
     def _receive(self) -> None:
         """On a GPU it holds up only the stream, for which the end of the backward pass waits."""
         in_flight = self._in_flight
         self._in_flight = []
-        self.comm.wait_for_step([bucket.handle for bucket in in_flight])
+        if self._quantized is not None:
+            self._quantized.finish()
+        with self._transport.waiting():
+            self.comm.wait_for_step([one.handle for one in in_flight if one.handle is not None])
         for gradients, sent, _, mean in in_flight:
             if sent is not gradients:
                 gradients.copy_(sent)
             mean.set_result(gradients)
         self.means = [bucket.gradients for bucket in in_flight]
         self.passes += 1
+        self._pass = Pass(self._pass.step, self._pass.number + 1)

@@ -58,6 +58,7 @@ class Replicas:
         self.parameters = parameters()
         self._are_trained: list[bool] = []
         self._tuned_options: dict[str, Any] = {}
+        self._built_options: dict[str, Any] = {}  # the tuned ones that the DDP has
         self._script_hook: tuple[object, Callable[..., Any]] | None = None
         self._syncs = True
         self._has_join_block = False
@@ -84,6 +85,7 @@ class Replicas:
                 "finished could not follow; freeze or unfreeze them outside that block"
             )
         self._are_trained = are_trained
+        self._built_options = self._tuned_options
         self.ddp = None  # first, so that its buckets are free
         if self.group is None:
             return
@@ -123,6 +125,14 @@ class Replicas:
         self._syncs = syncs
         if self.ddp is not None:
             self.ddp.require_backward_grad_sync = syncs
+
+    def set_tuned_options(self, options: dict[str, Any]) -> None:
+        """They hold from the next call of `follow_tuning` outside join()."""
+        self._tuned_options = options
+
+    def follow_tuning(self) -> None:
+        if self._tuned_options != self._built_options and not self.is_in_join:
+            self._build(self._are_trained)
 
     def follow_freezing(self) -> None:
         """Covers what the script has unfrozen, which DDP would leave to each process."""

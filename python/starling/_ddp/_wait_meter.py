@@ -2,7 +2,7 @@
 
 import collections
 import contextlib
-import time
+import dataclasses
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -14,23 +14,33 @@ from starling._base.gpu._instants import Instant, elapsed_ms
 from starling._model._script_time import ScriptTime, ScriptTimeReader, script_clock
 
 
-class _Reduction(NamedTuple):
-    """The instants of one all-reduce of the model."""
+class _Span(NamedTuple):
+    """Two instants, which a GPU may not have reached yet."""
 
-    first_bucket: Instant
-    last_bucket: Instant
-    mean: Instant
+    begin: Instant
+    end: Instant
+
+
+def _total_ms(spans: list[_Span]) -> float:
+    return sum(elapsed_ms(*span) for span in spans)
+
+
+@dataclasses.dataclass
+class _Spans:
+    """What a step has spent on its all-reduces."""
+
+    in_hook: list[_Span] = dataclasses.field(default_factory=list)
+    waits: list[_Span] = dataclasses.field(default_factory=list)  # They lie inside those.
+    overlaps: list[_Span] = dataclasses.field(default_factory=list)  # one for each backward pass
 
 
 class _Step(NamedTuple):
-    """The instants of a step, which a GPU may not have reached yet."""
+    """A step that has ended on the host."""
 
     number: int
-    begin: Instant
-    end: Instant
-    reductions: list[_Reduction]
+    period: _Span
+    spans: _Spans
     script: ScriptTime
-    sending_seconds: float
 
 
 class WaitMeter:
@@ -40,75 +50,72 @@ class WaitMeter:
         self._device = device
         self._count = 0
         self._last_end: Instant | None = None
-        self._reductions: list[_Reduction] = []
+        self._spans = _Spans()
+        self._first_bucket: Instant | None = None
         self._steps: collections.deque[_Step] = collections.deque()
         self._is_on_cpu = device.type == "cpu"
         self._script_time = ScriptTimeReader(device)
-        self._sending_seconds = 0.0
 
     def pause(self) -> None:
         """Stops the script's clock, and measures nothing until the next call of `end_step`."""
         self._last_end = None
-        self._reductions = []
+        self._spans = _Spans()
         self._script_time.stop()
 
     def restart(self) -> None:
         self.pause()
         self._steps.clear()
 
-    def now(self) -> Instant:
+    def _now(self) -> Instant:
         return _instants.now(self._device)
 
     @contextlib.contextmanager
-    def sending(self) -> Iterator[None]:
-        """Encloses the sending of a bucket."""
-        begin = time.perf_counter()
+    def in_hook(self, is_last: bool) -> Iterator[None]:
+        """Encloses all that the hook does for a bucket."""
+        begin = self._now()
         with script_clock.stopped():
             yield
-        self._sending_seconds += time.perf_counter() - begin
+        end = self._now()
+        first_bucket = self._first_bucket or (begin if is_last else end)
+        self._first_bucket = None if is_last else first_bucket
+        if self._last_end is not None:  # A script that updates by hand never ends a step.
+            self._spans.in_hook.append(_Span(begin, end))
+            if is_last:
+                self._spans.overlaps.append(_Span(first_bucket, begin))
 
     @contextlib.contextmanager
-    def waiting(self, first_bucket: Instant) -> Iterator[None]:
-        """Encloses the wait for the mean, which follows the last bucket."""
-        last_bucket = self.now()
-        with script_clock.stopped():
-            yield
-        if self._last_end is not None:  # A script that updates by hand never ends a step.
-            self._reductions.append(_Reduction(first_bucket, last_bucket, self.now()))
+    def waiting(self) -> Iterator[None]:
+        begin = self._now()
+        yield
+        if self._last_end is not None:
+            self._spans.waits.append(_Span(begin, self._now()))
 
     def end_step(self) -> None:
-        end = self.now()
+        end = self._now()
         script = self._script_time.take()
         self._count += 1
-        if self._last_end is not None and self._reductions:
-            step = _Step(
-                number=self._count,
-                begin=self._last_end,
-                end=end,
-                reductions=self._reductions,
-                script=script,
-                sending_seconds=self._sending_seconds,
-            )
-            self._steps.append(step)
+        if self._last_end is not None and self._spans.overlaps:
+            self._steps.append(_Step(self._count, _Span(self._last_end, end), self._spans, script))
         self._last_end = end
-        self._reductions = []
-        self._sending_seconds = 0.0
+        self._spans = _Spans()
 
     def take_oldest(self) -> StepTimes:
-        if not self._steps or not _instants.has_passed(self._steps[0].end):
+        if not self._steps or not _instants.has_passed(self._steps[0].period.end):
             return StepTimes()
-        step = self._steps.popleft()
-        reductions = step.reductions
-        period_ms = elapsed_ms(step.begin, step.end)
-        wait_ms = sum(elapsed_ms(one.last_bucket, one.mean) for one in reductions)
-        lost_ms = max(0, period_ms - wait_ms - 1e3 * step.script.alone) if self._is_on_cpu else 0
-        work_ms = min(lost_ms, 1e3 * (step.sending_seconds + step.script.contention))
+        number, period, spans, script = self._steps.popleft()
+        period_ms = elapsed_ms(*period)
+        wait_ms = _total_ms(spans.waits)
+        work_ms = max(0, _total_ms(spans.in_hook) - wait_ms)
+        lost_ms = work_ms
+        if self._is_on_cpu:
+            lost_ms = max(0, period_ms - wait_ms - 1e3 * script.alone)
+            work_ms = min(lost_ms, work_ms + 1e3 * script.contention)
         return StepTimes(
-            number=step.number,
+            number=number,
             period_ms=period_ms,
             wait_ms=wait_ms,
-            overlap_ms=sum(elapsed_ms(one.first_bucket, one.last_bucket) for one in reductions),
-            reductions=len(reductions),
+            overlap_ms=_total_ms(spans.overlaps),
+            reductions=len(spans.overlaps),
             work_ms=work_ms,
             overhead_ms=lost_ms - work_ms,
         )

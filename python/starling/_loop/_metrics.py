@@ -78,7 +78,8 @@ def history(trainings: Trainings) -> dict[str, Any]:
     if first is not None and first.stepper.timetable is not None:
         entries[CHOICES] = first.stepper.timetable.history()
     stages = trainings.stages
-    if stages is not None and stages.current.method is not Method.PROCESSES:
+    is_auto = trainings.base.plan.asked.is_auto
+    if is_auto and stages is not None and stages.current.method is not Method.PROCESSES:
         entries[CHOICES] = stages.history(entries.get(CHOICES))
     if entries and trainings.base.plan.asked.method == RECIPE:
         return _histories.marked(entries)

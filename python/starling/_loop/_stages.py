@@ -11,7 +11,7 @@ import torch.distributed as dist
 from starling._auto._choice import LocalSteps, ModelSize
 from starling._auto._probe import Probe
 from starling._auto._stage_choice import (
-    Findings,
+    ProbeResult,
     StageChooser,
     StageJob,
     bucket_mb_between_hosts,
@@ -19,11 +19,12 @@ from starling._auto._stage_choice import (
 from starling._auto._stage_report import StageReport
 from starling._base._step_times import StepTimes
 from starling._checkpoints._saved_state import STAGES
-from starling._comm import _node_group
+from starling._comm import _node_group, _nodes
 from starling._comm._communicator import Call
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._comm._worker_mesh import WorkerMesh
 from starling._ddp._hook import GradientHook
+from starling._ddp._quantized import Placement
 from starling._ddp._replicas import Replicas
 from starling._ddp._wait_meter import WaitMeter
 from starling._method.engine._session import Session
@@ -32,6 +33,7 @@ from starling._method.plan._options import Options
 from starling._method.plan._stages import Method, Stage, to_text
 
 _LONGEST_ALL_REDUCE_SECONDS = 20.0  # On a slower link not even the first steps are exact.
+_FIRST_BITS = 4  # in their place
 # After the first choice, only one step in the shorter of these two spans is measured.
 _MS_PER_SAMPLE = 500
 _MOST_STEPS_PER_SAMPLE = 32
@@ -61,9 +63,12 @@ class Stages:
         self._device = base.parameters.device
         self._layout = _node_group.layout_of_job(self._device)
         self._recorded = asked.recorded_stages
+        if not asked.is_auto:
+            self._recorded = [Stage(0, Method.QUANTIZED, bits=base.facts.compressor_bits)]
         self.is_replayed = self._recorded is not None
         self._keeps_looking = asked.adapts and not self.is_on_one_machine
         self._run_steps = 0
+        self._node_time_share: float | None = None
         self._meter = WaitMeter(self._device)
         self.is_measuring = False
         self._steps_per_sample = 1
@@ -72,11 +77,8 @@ class Stages:
         self._report = StageReport(base.mesh.workers, str(asked.method), base.mesh.is_first)
         self._chooser = StageChooser(base.mesh.workers, self._report)
         self._connect_job(wrapper)
-        size = sum(parameter.nbytes for parameter in self._trained())
         self._is_link_very_slow = (
-            self._recorded is None
-            and not self.is_on_one_machine
-            and Probe(base.comm, self._device).is_slower_than(_LONGEST_ALL_REDUCE_SECONDS, size)
+            self._recorded is None and not self.is_on_one_machine and self._takes_too_long()
         )
         self.restore(self.entries, step=0)
 
@@ -86,7 +88,7 @@ class Stages:
 
     @property
     def is_on_one_machine(self) -> bool:
-        return self._layout.machines == 1
+        return len(self._layout.machines) == 1
 
     @property
     def node_of_rank(self) -> list[int]:
@@ -101,18 +103,32 @@ class Stages:
         found = [one for wrapper in self.wrappers for one in wrapper.replicas.parameters]
         return [parameter for parameter in found if parameter.requires_grad]
 
+    def _takes_too_long(self, bits: int = 0) -> bool:
+        """Tells that of one all-reduce, which is exact without `bits`. It is a collective call."""
+        size = sum(one.numel() * bits // 8 if bits else one.nbytes for one in self._trained())
+        return Probe(self.base.comm, self._device).is_slower_than(_LONGEST_ALL_REDUCE_SECONDS, size)
+
+    @staticmethod
+    def _names_buckets(wrapper: Wrapper) -> bool:
+        is_named = {"bucket_cap_mb", "bucket_cap_mb_list"} & wrapper.replicas.options.keys()
+        return bool(is_named) or wrapper.base.plan.asked.bucket_mb is not None
+
+    def _tuned_options(self, wrapper: Wrapper) -> dict[str, float]:
+        if self._names_buckets(wrapper):
+            named_mb = wrapper.base.plan.asked.bucket_mb
+            return {} if named_mb is None else {"bucket_cap_mb": named_mb}
+        if self.current.bucket_mb:
+            return {"bucket_cap_mb": self.current.bucket_mb}
+        if self.is_on_one_machine or wrapper.base.comm.orders_streams:
+            return {}
+        trained = [one for one in wrapper.replicas.parameters if one.requires_grad]
+        return {"bucket_cap_mb": bucket_mb_between_hosts(sum(one.nbytes for one in trained))}
+
     def _connect_job(self, wrapper: Wrapper) -> None:
         replicas, base = wrapper
         assert isinstance(base.comm, ProcessGroupCommunicator)
-        tuned = {}
-        is_named = "bucket_cap_mb_list" in replicas.options
-        if (named_mb := base.plan.asked.bucket_mb) is not None:
-            tuned["bucket_cap_mb"] = named_mb
-        elif not (is_named or self.is_on_one_machine or base.comm.orders_streams):
-            size = sum(parameter.nbytes for parameter in self._trained())
-            tuned["bucket_cap_mb"] = bucket_mb_between_hosts(size)
         hook = GradientHook(base.comm, weakref.proxy(base))
-        replicas.connect(dist.group.WORLD, hook, tuned)
+        replicas.connect(dist.group.WORLD, hook, self._tuned_options(wrapper))
 
     def share(self, other: "Stages") -> None:
         """Takes over the wrappers of `other`."""
@@ -131,9 +147,16 @@ class Stages:
         has_choice = method.is_all_reduce and self.base.mesh.workers > 1 and not self.is_replayed
         self.is_measuring = has_choice and may_choose and self.runs_hooks
         self.hooks = [replicas.hook for replicas, _ in self.wrappers if replicas.hook]
+        machine_of_rank = _nodes.index_by_rank(self._layout.machines)
+        placement = Placement(dist.get_rank(), machine_of_rank, self._device)
         for hook in self.hooks:
             hook.set_bfloat16(method is Method.BFLOAT16)
+            hook.set_bits(self.current.bits, placement, self.base.facts.seed)
         self.restart_meter()
+
+    def begin_step(self, step: int) -> None:
+        for hook in self.hooks:
+            hook.begin_step(step)
 
     def restart_meter(self) -> None:
         self._meter.restart()
@@ -149,14 +172,19 @@ class Stages:
         """Takes a checkpoint's stages, or those of the history up to `step`."""
         if self._recorded and entries[-1].method is not Method.PROCESSES:
             entries = [one for one in self._recorded if one.at_step <= step] or entries
+        has_other_buckets = entries[-1].bucket_mb != self.current.bucket_mb
         self.entries = list(entries)
+        if has_other_buckets and self.current.method.is_all_reduce:
+            for wrapper in self.wrappers:
+                wrapper.replicas.set_tuned_options(self._tuned_options(wrapper))
         self.stays = self.current.method.is_all_reduce and not self._is_link_very_slow
         self._set_hooks()
 
-    def _begin(self, method: Method, step: int) -> None:
-        offloads = method is Method.NODES and self._must_offload()
-        earlier = [one for one in self.entries if one.at_step < step]
-        self.restore([*earlier, Stage(step, method, offloads)], step)
+    def _begin(self, stage: Stage) -> None:
+        if stage.method is Method.NODES:
+            stage = stage._replace(offloads=self._must_offload())
+        earlier = [one for one in self.entries if one.at_step < stage.at_step]
+        self.restore([*earlier, stage], stage.at_step)
 
     def set_run_steps(self, steps: int) -> None:
         self._run_steps = steps
@@ -168,12 +196,16 @@ class Stages:
     def skip_all_reduce(self, step: int, find_obstacle: Callable[[], str]) -> None:
         """Spares a very slow link the first stage. It is a collective call."""
         self._is_link_very_slow = False
-        if obstacle := find_obstacle():
+        self.stays = True
+        if self._takes_too_long(_FIRST_BITS):
+            if not (obstacle := find_obstacle()):
+                self._report.tell_slow_link(_LONGEST_ALL_REDUCE_SECONDS)
+                self._begin(Stage(step, Method.NODES))
+                return
             self._report.tell_obstacle(obstacle)
-            self.stays = True
-        else:
-            self._report.tell_slow_link(_LONGEST_ALL_REDUCE_SECONDS)
-            self._begin(Method.NODES, step)
+        if self.runs_hooks and self.current.method is not Method.QUANTIZED:
+            self._report.tell_quantized_start(_FIRST_BITS, _LONGEST_ALL_REDUCE_SECONDS)
+            self._begin(Stage(step, Method.QUANTIZED, bits=_FIRST_BITS))
 
     def replay(self, steps: int) -> None:
         if self._recorded and any(
@@ -192,15 +224,12 @@ class Stages:
             return
         times = self._gather_times()
         if (waits := self._chooser.add(times, self._steps_per_sample)) is not None:
-            running = self.current.method
             job = self._describe_job()
-
-            def probe(size: float, ms: float) -> Findings:
-                return self._probe(size, ms, len(job.bucket_bytes), find_obstacle())
-
-            method = self._chooser.judge(waits, job, running, steps, probe)
-            if method is not running:
-                self._begin(method, steps)
+            stage = self._chooser.judge(
+                waits, job, self.current, steps, lambda: self._probe(find_obstacle())
+            )
+            if stage is not None:
+                self._begin(stage)
                 return
         self._plan_sample(max(one.period_ms for one in times))
 
@@ -238,14 +267,20 @@ class Stages:
         has_replicas = len(self._layout.parts[0]) > 1
         return _node_group.group_of_node(self._device) if has_replicas else None
 
-    def _probe(self, size: float, ms: float, buckets: int, obstacle: str) -> Findings:
+    def _probe(self, obstacle: str) -> ProbeResult:
         probe = Probe(self.base.comm, self._device)
-        group = self._node_group()
-        node = None if group is None else self._connect(group, self._device)
-        shares = probe.time_shares(node, size, ms)
-        if node is not None:
-            node.close(wait=True)
-        return Findings(shares, probe.link_ms(size, buckets), obstacle)
+        link = probe.time_link()
+        if self._node_time_share is None:  # Connecting the node takes long.
+            self._node_time_share = 0
+            if (group := self._node_group()) is not None:
+                node = self._connect(group, self._device)
+                self._node_time_share = probe.time_share_of_node(node, link)
+                node.close(wait=True)
+        return ProbeResult(link, self._node_time_share, obstacle, probe.spent_ms)
+
+    def _keeps_buckets(self, wrapper: Wrapper) -> bool:
+        """Other buckets need a new DDP, which would not know a static graph."""
+        return self._names_buckets(wrapper) or wrapper.replicas.options.get("static_graph", False)
 
     def _describe_job(self) -> StageJob:
         buckets = [one for hook in self.hooks for one in hook.means if not one.is_sparse]
@@ -264,6 +299,7 @@ class Stages:
             model=model,
             recipe=LocalSteps.of(self.base.facts),
             bucket_bytes=bucket_bytes,
+            may_merge_buckets=not any(map(self._keeps_buckets, self.wrappers)),
             run_steps=self._run_steps,
         )
 

@@ -128,6 +128,7 @@ class SynchronousTraining:
 
     def _resume_at(self, steps: int, source: StepSource) -> None:
         self.steps_made = steps
+        self.stages.begin_step(steps)
         self._resumed_at = steps
         self.step_source = source
         self._steps_since_load = 0
@@ -157,15 +158,15 @@ class SynchronousTraining:
         base = stages.base
         entries = self.saved_stages
         with base.abort_on_error():
-            stage_number = list(Method).index(entries[-1].method)
-            rows = base.comm.checked_barrier(Call.FIRST_STEP, self.steps_made, stage_number)
+            stage = list(Method).index(entries[-1].method), entries[-1].bits
+            rows = base.comm.checked_barrier(Call.FIRST_STEP, self.steps_made, *stage)
             for worker, row in enumerate(rows):
                 if row != rows[0]:
                     raise RunError(
                         f"worker {worker} starts at step {row[0]} and worker 0 at step "
                         f"{rows[0][0]}; all workers load a state of the same step and run"
                     )
-            is_between_nodes = entries[-1].method in (Method.BFLOAT16, Method.NODES)
+            is_between_nodes = entries[-1].method not in (Method.EXACT, Method.PROCESSES)
             if is_between_nodes and stages.is_on_one_machine and not stages.is_replayed:
                 self._return_to_all_reduce()
                 entries = [Stage(self.steps_made, Method.EXACT)]
@@ -391,6 +392,7 @@ class SynchronousTraining:
         self._steps_since_load += 1
         self._is_average = False
         stages = self.stages
+        stages.begin_step(self.steps_made)
         if self._steps_since_load >= self._next_check:
             self._next_check = _equal_weights.next_check(self._steps_since_load)
             self._check_weights()
@@ -491,5 +493,6 @@ class SynchronousTraining:
             source = rows.index(max(rows))
             for optimizer in self._in_common_order():
                 _equal_weights.broadcast_state(optimizer, source, base.parameters.device)
+        self.stages.begin_step(self.steps_made)
         self.stages.restart_meter()
         self.stages.replay(self.steps_made)

@@ -104,7 +104,7 @@ class TrainingMixin:
 
         Args:
             exact: With `method="auto"`, the workers by default send their differences from the
-                outer model in about five bits. With True they send their whole weights, as they
+                outer model in four bits. With True they send their whole weights, as they
                 do with any other method, or if the script constrains its weights.
         """
         self._trainings.average(exact)

@@ -434,6 +434,7 @@ class Trainings:
             self._group_count = group_count
             replicas.follow_new_parameters()
         replicas.follow_freezing()
+        replicas.follow_tuning()
 
     @property
     def step(self) -> int:

@@ -17,8 +17,8 @@ _SAMPLES_PER_TENSOR = 8
 _MOST_PASSES_OF_A_STEP = 128  # as with SAM and 64 accumulated batches
 _MOST_CHECKED = 1 << 20  # weights, by DivergenceCheck
 DIVERGENCE_REMEDY = (
-    "halve the learning rate, or use methods/qsgd, which averages compressed gradients in every "
-    "step"
+    "halve the learning rate, or use methods/quantized_allreduce, which averages compressed "
+    "gradients in every step"
 )
 
 

@@ -53,9 +53,10 @@ def _train_auto_at_sites(worker: Worker) -> None:
     worker.settings = {"method": "auto", "set": waits_for_both, "loop": "model.steps(steps)"}
     folder = site_folder(worker.rank)
     model = starling.DataParallel(worker.net, method="auto", site=folder, set=waits_for_both)
+    optimizer = worker.new_optimizer(model.parameters())
     # The loop stops short of the step that averages, which is timed apart.
     steps = itertools.islice(model.steps(worker.run.steps + 1), worker.run.steps)
-    worker.train(model, worker.new_optimizer(model.parameters()), steps)
+    worker.train(model, optimizer, steps)
     _finish_auto(worker, model)
 
 

@@ -14,9 +14,9 @@ from tests.peers.payoff.regime_baselines import BaselinesAtOneRate
 from tests.peers.payoff.runs import Cell, read_records, train_missing
 from tests.peers.payoff.training import Task
 
-_DIVISORS_OF_THE_RATE = 1, 3, 10
+DIVISORS_OF_THE_RATE = 1, 3, 10
 _WORKERS_AND_INTERVALS = (2, 2), (2, 16), (4, 2), (4, 16)
-_BASELINES = Path(__file__).with_name("ordinary_baselines.json")
+BASELINES = Path(__file__).with_name("ordinary_baselines.json")
 
 
 def _at_lower_rate(program: Task, divisor: int) -> Task:
@@ -32,7 +32,7 @@ def _measure(
     cells = [Cell(name, *setting) for setting in _WORKERS_AND_INTERVALS]
     train_missing({name: task}, cells, [method], args.seeds, args.results)
     records = read_records(args.results)
-    baselines = BaselinesAtOneRate(_BASELINES, name, task, args.seeds)
+    baselines = BaselinesAtOneRate(BASELINES, name, task, args.seeds)
     speed_ups = []
     alarms = 0
     for cell in cells:
@@ -50,7 +50,7 @@ def run(args: argparse.Namespace, method: str) -> None:
     alarms = 0
     for name in args.ordinary or PROGRAMS:
         program = PROGRAMS[name](args)
-        for divisor in _DIVISORS_OF_THE_RATE:
+        for divisor in DIVISORS_OF_THE_RATE:
             task = _at_lower_rate(program, divisor)
             of_row, alarms_of_row = _measure(args, f"{name}/{divisor}", task, method)
             speed_ups += of_row

@@ -13,8 +13,9 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 import torch
+from torch.nn import functional
 
-from starling._base.gpu import _one_bit, _philox
+from starling._base.gpu import _hadamard, _one_bit, _philox
 from starling._base.gpu._packing import from_bytes, pack, packed_bytes, scalar, to_bytes, unpack
 from starling._base.gpu._philox import Stream
 from starling._base.gpu._pieces import pieces
@@ -49,6 +50,10 @@ class Compressor(abc.ABC):
 def wide_slab() -> int:
     """Returns the entries of a slab that spans tensors. Its operations have few temporaries."""
     return 2 * _SLAB
+
+
+def _slab_of_blocks() -> int:
+    return max(1, _SLAB // _hadamard.BLOCK) * _hadamard.BLOCK
 
 
 def _kept_count(fraction: float, count: int) -> int:
@@ -132,6 +137,34 @@ class OneBit(Compressor):
                 data = message[:, begin:end].unflatten(1, (count, -1))
                 chunks += _one_bit.decode_rows(data, weight, length, out.dtype)
             begin = end
+
+
+class Hadamard(Compressor):
+    """Uniform quantization of blocks, after a random rotation."""
+
+    is_random = True
+
+    def __init__(self, config: dict[str, Any]) -> None:
+        self.bits = config["bits"]
+
+    def encode(self, values: torch.Tensor, rows: int, streams: Streams) -> torch.Tensor:
+        messages = []
+        for slab in values.split(_slab_of_blocks(), 1):
+            padded = functional.pad(slab, (0, -slab.shape[1] % _hadamard.BLOCK))
+            blocks = padded.reshape(len(values), -1, _hadamard.BLOCK)
+            messages.append(_hadamard.encode(blocks, self.bits, streams.shared).flatten(1))
+        return torch.cat(messages, 1)
+
+    def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None:
+        size = _hadamard.block_bytes(self.bits, out.dtype)
+        blocks = max(1, _slab_of_blocks() // _hadamard.BLOCK // len(terms))
+        split_terms = [
+            (weight, data.unflatten(1, (-1, size)).split(blocks, 1)) for weight, data in terms
+        ]
+        for k, slab in enumerate(out.split(blocks * _hadamard.BLOCK, 1)):
+            of_slab = [(weight, data[k]) for weight, data in split_terms]
+            decoded = _hadamard.decode(of_slab, self.bits, shared, out.dtype)
+            slab += decoded.flatten(1)[:, : slab.shape[1]]
 
 
 class Quantize(Compressor):
@@ -438,6 +471,7 @@ def _build(plugin: dict[str, Any]) -> Compressor:
     kinds: dict[str, Callable[[dict[str, Any]], Compressor]] = {
         "bins": Bins,
         "dct": Dct,
+        "hadamard": Hadamard,
         "one_bit": OneBit,
         "quantize": Quantize,
         "random_k": RandomK,
@@ -478,6 +512,20 @@ def _run_across_tensors(
         _one_bit.add_decoded(tensors, terms, vector, chunk, wide_slab())
 
 
+def _run_on_blocks(
+    operation: str, bits: int, numbers: list[float], vector: torch.Tensor, *messages: torch.Tensor
+) -> None:
+    """`numbers` are the offset and the size of each tensor, the stream, and then any weights."""
+    weights = numbers[len(numbers) - len(messages) :] if operation == "decode_blocks" else []
+    *places, low, high = map(int, numbers[: len(numbers) - len(weights)])
+    tensors = [*zip(places[::2], places[1::2], strict=True)]
+    if operation == "encode_blocks":
+        _hadamard.encode_tensors(tensors, vector, bits, (low, high), messages[0], _slab_of_blocks())
+    else:
+        terms = [*zip(weights, messages, strict=True)]
+        _hadamard.decode_tensors(tensors, terms, bits, (low, high), vector, _slab_of_blocks())
+
+
 def run(operation: str, config: str, numbers: list[float], tensors: list[torch.Tensor]) -> float:
     """Runs an operation of TorchKernels in python/loop/torch_device.cc."""
     compressor = of_config(config)
@@ -486,6 +534,10 @@ def run(operation: str, config: str, numbers: list[float], tensors: list[torch.T
     if operation in ("encode_and_subtract", "add_decoded_tensors"):
         assert isinstance(compressor, OneBit)
         _run_across_tensors(operation, compressor, numbers, *tensors)
+        return 0.0
+    if operation in ("encode_blocks", "decode_blocks"):
+        assert isinstance(compressor, Hadamard)
+        _run_on_blocks(operation, compressor.bits, numbers, *tensors)
         return 0.0
     rows, low, high = map(int, numbers[:3])
     first, *others = (tensor[None] for tensor in tensors)

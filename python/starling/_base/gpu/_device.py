@@ -32,6 +32,7 @@ _TYPES = {
     "I64": (torch.int64, 8),
     "U8": (torch.uint8, 1),
 }
+_TYPE_NAMES = {dtype: name for name, (dtype, _) in _TYPES.items()}
 # Operations take this many elements at a time, so that no temporary is as large as the model.
 _CHUNK = 1 << 23
 
@@ -120,6 +121,11 @@ def address_of(tensor: torch.Tensor) -> int:
     if not is_gpu(tensor.device):
         return tensor.data_ptr()
     return register_provider(len(tensor) * tensor.element_size(), lambda: tensor)
+
+
+def buffer_of(tensor: torch.Tensor) -> Buffer:
+    """As `address_of`."""
+    return address_of(tensor), len(tensor), _TYPE_NAMES[tensor.dtype]
 
 
 def synchronize(device: torch.device) -> None:

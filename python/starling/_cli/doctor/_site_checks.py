@@ -20,9 +20,8 @@ from starling._loop._data_parallel import DataParallel
 
 # The sites' gradients are equally large, so each should learn equally much from the other.
 _MOST_IMBALANCE = 0.1
-# Rounding to seven levels errs by a sixth of the sites' soft maximum, which is below 2^(1/8) times
-# their largest difference from the outer model.
-_MOST_AVERAGE_ERROR = 0.19
+# Four bits err by 0.108 of the norm of what they send.
+_MOST_AVERAGE_ERROR = 0.12
 _MORE_THAN_ANY_GPU = 1 << 50  # bytes
 
 
@@ -79,8 +78,8 @@ def _judge_average(outcomes: _SiteResults) -> Verdict:
         return Verdict(FAILED, f"it differs from the host's in {count:,} of {len(exact):,} values")
     if torch.equal(compressed, exact):
         return Verdict(FAILED, "the sites have sent their whole weights")
-    largest = max(float((one.averages.own - one.outer_model).abs().max()) for one in outcomes)
-    error = float((compressed - exact).abs().max()) / largest
+    largest = max(float((one.averages.own - one.outer_model).norm()) for one in outcomes)
+    error = float((compressed - exact).norm()) / largest
     status = OK if error <= _MOST_AVERAGE_ERROR else FAILED
     return Verdict(status, f"the host's bits, {error:.2f} of a local change from the exact average")
 

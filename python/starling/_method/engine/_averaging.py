@@ -1,7 +1,6 @@
 """Replaces a worker's model by the average of all workers' models, temporarily or permanently."""
 
 import contextlib
-import functools
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -250,11 +249,7 @@ class Averager:
 
     def _average_weights(self, terms: AverageTerms) -> None:
         session = self._stepper.session
-        average = session.average_weights
-        if terms.may_compress:
-            average = functools.partial(
-                session.average_differences, len(session.membership.members)
-            )
+        average = session.average_differences if terms.may_compress else session.average_weights
         if terms.have_kept_average and self._final:
             return  # The model holds it.
         if terms.have_kept_average and self.kept:

@@ -363,8 +363,19 @@ class ElasticMembership(Membership, Communicator):
     def average_lane(self, lane: LocalLane, weight: float) -> None:
         self._average(lane.x, lane)
 
-    def sum_in_lane(self, lane: LocalLane, values: torch.Tensor) -> None:
-        self._sum(values, lane=lane)
+    def gather_messages(
+        self, message: torch.Tensor, lane: LocalLane | None = None
+    ) -> list[torch.Tensor]:
+        if not self.has_joined:
+            return [message]
+        members = lane.members if lane else self.peers
+        living = members.living()
+        if self._plan.worker not in living:
+            return [message]
+        table = message.repeat(len(living), 1)
+        counted = members.gather(table.data_ptr(), table.numel())
+        self._was_alone = len(counted) == 1 and self.has_been_dropped
+        return [row for member, row in zip(living, table, strict=True) if member in counted]
 
     def _average(self, values: torch.Tensor, lane: LocalLane | None) -> None:
         if self._source is None:

@@ -63,8 +63,10 @@ class Membership(abc.ABC):
         """Replaces a lane's weights by their average over the members."""
 
     @abc.abstractmethod
-    def sum_in_lane(self, lane: LocalLane, values: torch.Tensor) -> None:
-        """All-reduces `values` in place, among that lane of each member."""
+    def gather_messages(
+        self, message: torch.Tensor, lane: LocalLane | None = None
+    ) -> list[torch.Tensor]:
+        """Returns the bytes of each member that counts, or of its `lane`. They are on the host."""
 
     @property
     def members(self) -> list[int]:
@@ -176,5 +178,7 @@ class FixedMembership(Membership):
     def average_lane(self, lane: LocalLane, weight: float) -> None:
         self._comm.average(lane.x, weight)
 
-    def sum_in_lane(self, lane: LocalLane, values: torch.Tensor) -> None:
-        self._comm.sum(values)
+    def gather_messages(
+        self, message: torch.Tensor, lane: LocalLane | None = None
+    ) -> list[torch.Tensor]:
+        return self._comm.gather_messages(message)

@@ -234,8 +234,8 @@ class Session:
                 replicas.broadcast(share, source)
         self.parameters.write()
 
-    def average_differences(self, workers: int) -> None:
-        """As `average_weights`, in few bits. At most `workers` take part, with equal anchors."""
+    def average_differences(self) -> None:
+        """As `average_weights`, in few bits. The workers' anchors must be equal."""
 
         def anchor_of(engine: _engine.LoopWorker) -> torch.Tensor:
             anchor = _engine_state.entries(engine)[_engine_state.ANCHOR]
@@ -243,13 +243,14 @@ class Session:
             return anchor
 
         def average_lane(lane: LocalLane) -> None:
-            add_up = functools.partial(self.membership.sum_in_lane, lane)
-            _compressed_average.average(lane.x, anchor_of(lane.engine), workers, add_up)
+            gather = functools.partial(self.membership.gather_messages, lane=lane)
+            _compressed_average.average(lane.x, anchor_of(lane.engine), lane.plan.facts, gather)
 
         self.check_usable()
         if self._lanes is None:
             anchor = anchor_of(self.local_engine)
-            _compressed_average.average(self.parameters.x, anchor, workers, self.comm.sum)
+            gather = self.membership.gather_messages
+            _compressed_average.average(self.parameters.x, anchor, self.facts, gather)
         else:
             self._lanes.average(average_lane)
         self.parameters.write()

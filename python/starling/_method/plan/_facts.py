@@ -17,6 +17,7 @@ class Facts:
     replaced_optimizer: str  # the recipe's, if a torch optimizer takes its place
     workers: int
     offsets: tuple[int, ...]  # of the tensors in the flat buffer
+    sizes: tuple[int, ...]
     bucket_ends: tuple[int, ...]
     lrs: tuple[float, ...]  # by parameter group
     subgroups: tuple[list[int], ...]  # the workers that all-reduce among themselves
@@ -59,10 +60,21 @@ class Facts:
         )
         return cls(**facts)
 
+    def _field(self, path: str) -> str:
+        prefix = f"{path}: "
+        return next((one[len(prefix) :] for one in self.fields if one.startswith(prefix)), "0")
+
     def algorithm_number(self, name: str) -> float:
         """Returns a numeric field of the algorithm's config, or 0 if that is absent."""
-        prefix = f"algorithm.config.{name}: "
-        return next((float(one[len(prefix) :]) for one in self.fields if one.startswith(prefix)), 0)
+        return float(self._field(f"algorithm.config.{name}"))
+
+    @property
+    def seed(self) -> int:
+        return int(self._field("seed"))
+
+    @property
+    def compressor_bits(self) -> int:
+        return int(self._field("mixing.compressor.config.bits"))
 
     def _algorithm_flag(self, name: str) -> bool:
         return f"algorithm.config.{name}: true" in self.fields

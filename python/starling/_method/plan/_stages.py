@@ -2,12 +2,16 @@
 
 import enum
 import json
+import math
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from starling._base._errors import ConfigError
 
 ALL_REDUCE = "methods/allreduce"
+QUANTIZED = "methods/quantized_allreduce"
+BITS = "mixing.compressor.config.bits"  # of that recipe
+WIDTHS = 8, 4, 3, 2, 1
 
 
 class Method(enum.Enum):
@@ -17,10 +21,11 @@ class Method(enum.Enum):
     BFLOAT16 = "bfloat16"  # all-reduce in that type
     NODES = "nodes"  # the recipe between nodes, and exact all-reduce inside each
     PROCESSES = "processes"  # the recipe with a worker for each process, from a checkpoint of that
+    QUANTIZED = "quantized"  # all-reduce in some bits between nodes
 
     @property
     def is_all_reduce(self) -> bool:
-        return self in (Method.EXACT, Method.BFLOAT16)
+        return self in (Method.EXACT, Method.BFLOAT16, Method.QUANTIZED)
 
 
 class Stage(NamedTuple):
@@ -29,10 +34,14 @@ class Stage(NamedTuple):
     at_step: int
     method: Method
     offloads: bool = False  # The outer state did not fit the GPUs.
+    bits: int = 0  # These two are of QUANTIZED.
+    bucket_mb: float = 0  # unless the buckets are those of exact all-reduce
 
     def as_choice(self) -> dict[str, object]:
         """Returns the entry of a history for a stage of all-reduce."""
         choice = {"at_step": self.at_step, "every_steps": 1, "delay": 0, "trained_steps": []}
+        if self.method is Method.QUANTIZED:
+            return {**choice, "recipe": QUANTIZED, "bits": self.bits, "bucket_mb": self.bucket_mb}
         precision = {"precision": "BF16"} if self.method is Method.BFLOAT16 else {}
         return {**choice, "recipe": ALL_REDUCE, **precision}
 
@@ -44,7 +53,7 @@ class Stage(NamedTuple):
 
 
 def _is_of_all_reduce(choice: object) -> bool:
-    return isinstance(choice, Mapping) and choice.get("recipe") == ALL_REDUCE
+    return isinstance(choice, Mapping) and choice.get("recipe") in (ALL_REDUCE, QUANTIZED)
 
 
 def has_stages(choices: object) -> bool:
@@ -61,6 +70,22 @@ def choices_of_recipe(choices: Sequence[Any]) -> list[Any] | None:
     return found or None
 
 
+def _is_sound(stage: Stage) -> bool:
+    if stage.method is not Method.QUANTIZED:
+        return True
+    has_size = type(stage.bucket_mb) in (int, float) and 0 <= stage.bucket_mb < math.inf
+    return has_size and type(stage.bits) is int and stage.bits in WIDTHS
+
+
+def _all_reduce_stage(choice: Mapping[str, Any]) -> Stage:
+    step = choice["at_step"]
+    if choice["recipe"] == QUANTIZED:
+        return Stage(
+            step, Method.QUANTIZED, False, choice.get("bits", 0), choice.get("bucket_mb", 0)
+        )
+    return Stage(step, Method.BFLOAT16 if "precision" in choice else Method.EXACT)
+
+
 def stages_in(choices: Sequence[Any]) -> list[Stage]:
     stages: list[Stage] = []
     for choice in choices:
@@ -71,21 +96,27 @@ def stages_in(choices: Sequence[Any]) -> list[Stage]:
         if not _is_of_all_reduce(choice):
             if not is_in_recipe:
                 stages.append(Stage(step, Method.NODES, choice.get("offload") is True))
-        elif is_in_recipe or choice.get("precision", "BF16") != "BF16":
+            continue
+        stages.append(_all_reduce_stage(choice))
+        if is_in_recipe or choice.get("precision", "BF16") != "BF16" or not _is_sound(stages[-1]):
             raise ConfigError(f'the choices of method="auto" are damaged: {choice}')
-        else:
-            stages.append(Stage(step, Method.BFLOAT16 if "precision" in choice else Method.EXACT))
     return stages
 
 
 def to_text(stages: Sequence[Stage]) -> str:
     """Returns the form that a checkpoint holds: a list whose first entry has the stages."""
-    return json.dumps([[[one.at_step, one.method.value, one.offloads] for one in stages]])
+    return json.dumps([[[step, method.value, *rest] for step, method, *rest in stages]])
 
 
 def from_text(text: str) -> list[Stage]:
     try:
         first, *others = json.loads(text)[0]
-        return [Stage(int(at), Method(name), bool(flag)) for at, name, flag in (first, *others)]
+        stages = [
+            Stage(int(step), Method(name), bool(offloads), *width)
+            for step, name, offloads, *width in (first, *others)
+        ]
     except (TypeError, ValueError, LookupError, OverflowError) as error:
         raise ConfigError(f'the state of method="auto" is damaged: {error}') from error
+    if not all(map(_is_sound, stages)):
+        raise ConfigError(f'the state of method="auto" is damaged: {text}')
+    return stages

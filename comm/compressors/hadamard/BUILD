@@ -1,0 +1,37 @@
+load("//core:plugin.bzl", "plugin_library")
+
+exports_files(["hadamard_gpu.cu"], visibility = ["//tests/gpu:__pkg__"])
+
+plugin_library(
+    name = "hadamard",
+    srcs = [
+        "block.h",
+        "hadamard.cc",
+        "hadamard_gpu.h",
+        "hadamard_kernel.cc",
+        "hadamard_kernel.h",
+        "rounding-inl.h",
+    ],
+    cuda_srcs = ["hadamard_gpu.cu"],
+    interface = "//comm:compressor",
+    test_deps = [
+        "//comm:blockwise_compressor",
+        "//comm/testing:compressor_conformance",
+        "//core:create_from_text",
+        "//core/ops",
+        "//core/random",
+    ],
+    deps = [
+        "//comm:blockwise_compressor",
+        "//comm:compressor_kernels",
+        "//comm/compressors:messages",
+        "//core:buffer",
+        "//core:status",
+        "//core/device",
+        "//core/ops",
+        "//core/ops:fused_pass",
+        "//core/ops:host_threads",
+        "//core/ops:vector",
+        "//core/random",
+    ],
+)

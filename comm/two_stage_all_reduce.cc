@@ -1,0 +1,305 @@
+#include "comm/two_stage_all_reduce.h"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "core/device/arena.h"
+#include "core/ops/ops.h"
+#include "core/random/random.h"
+#include "core/status.h"
+
+namespace starling {
+namespace {
+
+// Returns the parts of `tensors` that lie in `blocks`. Neighbours are joined where no block ends
+// early, which saves the codec calls and launches.
+std::vector<Range> TensorsInBlocks(absl::Span<const Range> tensors, int64_t block,
+                                   const Range& blocks) {
+  std::vector<Range> parts;
+  int64_t first = 0;  // the tensor's first block
+  for (const Range& tensor : tensors) {
+    const int64_t begin = std::max<int64_t>(blocks.offset - first, 0) * block;
+    const int64_t end = std::min(tensor.count, (blocks.offset + blocks.count - first) * block);
+    first += (tensor.count + block - 1) / block;
+    if (begin >= end) continue;
+    const bool joins = !parts.empty() && parts.back().count % block == 0 &&
+                       parts.back().offset + parts.back().count == tensor.offset;
+    if (!joins) parts.push_back({tensor.offset + begin, 0});
+    parts.back().count += end - begin;
+  }
+  return parts;
+}
+
+Range SpanOfTensors(absl::Span<const Range> tensors) {
+  if (tensors.empty()) return {};
+  const int64_t begin = tensors.front().offset;
+  return {begin, tensors.back().offset + tensors.back().count - begin};
+}
+
+}  // namespace
+
+const BlockwiseCompressor* TwoStageCompressor(const Compressor* compressor, double memory) {
+  return memory == 0 ? dynamic_cast<const BlockwiseCompressor*>(compressor) : nullptr;
+}
+
+NodeRanks GroupByNode(absl::Span<const int> ranks, absl::Span<const int> node_of_rank) {
+  std::map<int, std::vector<int>> by_node;
+  for (const int rank : ranks) by_node[node_of_rank[rank]].push_back(rank);
+  NodeRanks nodes;
+  if (by_node.size() == 1) {
+    for (const int rank : ranks) nodes.push_back({rank});
+  } else {
+    for (auto& [node, members] : by_node) nodes.push_back(std::move(members));
+  }
+  return nodes;
+}
+
+struct TwoStageAllReduce::Bucket {
+  int index = 0;
+  std::vector<Range> tensors;
+  TwoStagePlan plan;
+
+  // The tensors in the plan's ranges of blocks.
+  std::vector<Range> of_share;
+  std::vector<std::vector<Range>> of_owned;
+  std::vector<Range> of_result;
+  std::vector<Range> share_elements;  // for each of plan.shares
+
+  int64_t block_bytes = 0;
+  Arena slots;
+
+  Buffer values;
+  Phase phase = kNodeMean;
+  std::unique_ptr<Work> work;  // of that phase, unless this worker has no part in it
+
+  Buffer Elements(const Range& range) const { return values.Slice(range.offset, range.count); }
+  Buffer Slots(int64_t first, int64_t count) const {
+    return slots.buffer().Slice(first * block_bytes, count * block_bytes);
+  }
+
+  bool IsPlannedFor(absl::Span<const Range> others, const Buffer& buffer) const {
+    const auto equal = [](const Range& a, const Range& b) {
+      return a.offset == b.offset && a.count == b.count;
+    };
+    return buffer.type == values.type && absl::c_equal(tensors, others, equal);
+  }
+
+  absl::Status Wait() {
+    return work == nullptr ? absl::OkStatus() : std::exchange(work, {})->Wait();
+  }
+};
+
+TwoStageAllReduce::TwoStageAllReduce(Communicator* comm, NodeRanks nodes, const Options& options)
+    : comm_(comm),
+      nodes_(std::move(nodes)),
+      options_(options),
+      has_shared_nodes_(absl::c_any_of(nodes_, [](const auto& node) { return node.size() > 1; })) {}
+
+TwoStageAllReduce::~TwoStageAllReduce() = default;
+
+absl::Status TwoStageAllReduce::Plan(int index, absl::Span<const Range> tensors, Buffer values) {
+  buckets_.resize(index);  // The later ones will differ too.
+  if (index == 0) {
+    for (Arena& arena : received_shares_) arena = Arena();
+  }
+  auto bucket = std::make_unique<Bucket>();
+  const int64_t block = options_.compressor->block();
+  int64_t blocks = 0;
+  for (const Range& tensor : tensors) blocks += (tensor.count + block - 1) / block;
+  bucket->index = index;
+  bucket->tensors.assign(tensors.begin(), tensors.end());
+  bucket->plan = PlanTwoStages(nodes_, comm_->rank(), blocks);
+  const TwoStagePlan& plan = bucket->plan;
+  bucket->of_share = TensorsInBlocks(tensors, block, plan.share);
+  bucket->of_result = TensorsInBlocks(tensors, block, plan.result.blocks);
+  for (const TwoStagePlan::Sum& sum : plan.owned) {
+    bucket->of_owned.push_back(TensorsInBlocks(tensors, block, sum.blocks));
+  }
+  for (const TwoStagePlan::Transfer& share : plan.shares) {
+    bucket->share_elements.push_back(SpanOfTensors(TensorsInBlocks(tensors, block, share.blocks)));
+  }
+  bucket->block_bytes = options_.compressor->BlockBytes(values.type);
+  ASSIGN_OR_RETURN(bucket->slots,
+                   MakeArena(plan.slots * bucket->block_bytes, DType::kByte, values.place));
+  const auto others = static_cast<int64_t>(plan.shares.size()) - 1;
+  const int64_t received_bytes =
+      others * SpanOfTensors(bucket->of_share).count * SizeOf(values.type);
+  if (Arena& received = received_shares_[index % 2]; received.count() < received_bytes) {
+    ASSIGN_OR_RETURN(received, MakeArena(received_bytes, DType::kByte, values.place));
+  }
+  buckets_.push_back(std::move(bucket));
+  return absl::OkStatus();
+}
+
+// Starts sends_ and receives_, and gives them their keys.
+absl::Status TwoStageAllReduce::Post(Bucket* bucket, Phase phase) {
+  bucket->phase = phase;
+  if (sends_.empty() && receives_.empty()) return absl::OkStatus();
+  // Several messages between the same two workers need different keys.
+  const auto next_key = [&](int peer) {
+    const auto part = static_cast<uint16_t>(phase + kPhases * messages_by_peer_[peer]++);
+    return MessageKey{options_.stream, round_.step, bucket->index, part};
+  };
+  messages_by_peer_.assign(comm_->size(), 0);
+  for (Send& send : sends_) send.key = next_key(send.to);
+  messages_by_peer_.assign(comm_->size(), 0);
+  for (Receive& receive : receives_) receive.key = next_key(receive.from);
+  ExchangeOptions options;
+  options.deadline = options_.deadline;
+  options.paired = true;
+  auto work = comm_->Exchange(sends_, receives_, options);
+  sends_.clear();
+  receives_.clear();
+  ASSIGN_OR_RETURN(bucket->work, std::move(work));
+  return absl::OkStatus();
+}
+
+absl::Status TwoStageAllReduce::PostSlots(Bucket* bucket, Phase phase,
+                                          const TwoStagePlan::Exchange& exchange) {
+  for (const auto& [peer, slots] : exchange.sends) {
+    sends_.push_back({peer, {}, bucket->Slots(slots.offset, slots.count)});
+  }
+  for (const auto& [peer, slots] : exchange.receives) {
+    receives_.push_back({peer, {}, bucket->Slots(slots.offset, slots.count)});
+  }
+  return Post(bucket, phase);
+}
+
+// Returns where the share of the node's worker number `member` lies once it has arrived.
+Buffer TwoStageAllReduce::ShareFrom(const Bucket& bucket, size_t member) const {
+  const Buffer own = bucket.Elements(SpanOfTensors(bucket.of_share));
+  const int peer = bucket.plan.shares[member].peer;
+  if (peer == comm_->rank()) return own;
+  const auto place = static_cast<int64_t>(peer < comm_->rank() ? member : member - 1);
+  const Buffer received = received_shares_[bucket.index % 2].buffer();
+  return {received.Slice(place * own.bytes(), own.bytes()).data, own.count, own.type, own.place};
+}
+
+absl::Status TwoStageAllReduce::BeginNodeMean(Bucket* bucket) {
+  for (size_t member = 0; member < bucket->plan.shares.size(); ++member) {
+    const int peer = bucket->plan.shares[member].peer;
+    if (peer == comm_->rank()) continue;
+    const Range& theirs = bucket->share_elements[member];
+    if (theirs.count > 0) sends_.push_back({peer, {}, bucket->Elements(theirs)});
+    if (bucket->plan.share.count > 0) receives_.push_back({peer, {}, ShareFrom(*bucket, member)});
+  }
+  return Post(bucket, kNodeMean);
+}
+
+// A sum could overflow F16, which the mean does not.
+void TwoStageAllReduce::EndNodeMean(Bucket* bucket) {
+  const size_t members = bucket->plan.shares.size();
+  if (members == 1 || bucket->plan.share.count == 0) return;
+  sources_.clear();
+  for (size_t member = 0; member < members; ++member) {
+    sources_.push_back({1.0 / static_cast<double>(members), ShareFrom(*bucket, member)});
+  }
+  ops::WeightedSum(sources_, bucket->Elements(SpanOfTensors(bucket->of_share)));
+}
+
+const BlockCodec* TwoStageAllReduce::CodecFor(const Bucket& bucket) const {
+  if (bucket.values.place == Place::kVirtual) return nullptr;
+  return bucket.values.place == Place::kDevice ? options_.kernels : options_.compressor;
+}
+
+uint64_t TwoStageAllReduce::SignStream(Phase stage) const {
+  const int number = 2 * round_.pass + (stage == kSecondStage ? 1 : 0);
+  return StreamKey(options_.seed, Purpose::kCompression, number, round_.step);
+}
+
+absl::Status TwoStageAllReduce::Decode(Bucket* bucket, const TwoStagePlan::Sum& sum,
+                                       absl::Span<const Range> tensors) {
+  const BlockCodec* const codec = CodecFor(*bucket);
+  if (codec == nullptr || tensors.empty()) return absl::OkStatus();
+  const bool is_of_nodes = sum.messages.size() > 1;
+  sources_.clear();
+  for (size_t node = 0; node < sum.messages.size(); ++node) {
+    const double weight =
+        is_of_nodes ? round_.weight * static_cast<double>(nodes_[node].size()) : 1;
+    sources_.push_back({weight, bucket->Slots(sum.messages[node], sum.blocks.count)});
+  }
+  const uint64_t signs = SignStream(is_of_nodes ? kFirstStage : kSecondStage);
+  if (codec->DecodeBlocks(tensors, sources_, signs, bucket->values)) return absl::OkStatus();
+  return absl::DataLossError("a message of the quantized all-reduce was damaged on its way");
+}
+
+absl::Status TwoStageAllReduce::BeginFirstStage(Bucket* bucket) {
+  const TwoStagePlan& plan = bucket->plan;
+  if (const BlockCodec* const codec = CodecFor(*bucket); codec && plan.share.count > 0) {
+    codec->EncodeBlocks(bucket->of_share, bucket->values, SignStream(kFirstStage),
+                        bucket->Slots(plan.slot_of_share, plan.share.count));
+  }
+  return PostSlots(bucket, kFirstStage, plan.first_stage);
+}
+
+absl::Status TwoStageAllReduce::BeginSecondStage(Bucket* bucket) {
+  const BlockCodec* const codec = CodecFor(*bucket);
+  for (size_t i = 0; codec != nullptr && i < bucket->plan.owned.size(); ++i) {
+    const TwoStagePlan::Sum& sum = bucket->plan.owned[i];
+    RETURN_IF_ERROR(Decode(bucket, sum, bucket->of_owned[i]));
+    codec->EncodeBlocks(bucket->of_owned[i], bucket->values, SignStream(kSecondStage),
+                        bucket->Slots(sum.blocks.offset, sum.blocks.count));
+  }
+  return PostSlots(bucket, kSecondStage, bucket->plan.second_stage);
+}
+
+bool TwoStageAllReduce::HasFurtherStage(const Bucket& bucket) const {
+  return bucket.phase == kNodeMean || (bucket.phase == kFirstStage && nodes_.size() > 2);
+}
+
+// The newest bucket comes first, so that the link has work while the others are awaited.
+absl::Status TwoStageAllReduce::MoveOn() {
+  for (auto one = in_flight_.rbegin(); one != in_flight_.rend() && HasFurtherStage(**one); ++one) {
+    Bucket* const bucket = *one;
+    RETURN_IF_ERROR(bucket->Wait());
+    if (bucket->phase == kFirstStage) {
+      RETURN_IF_ERROR(BeginSecondStage(bucket));
+    } else {
+      EndNodeMean(bucket);
+      RETURN_IF_ERROR(BeginFirstStage(bucket));
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::Status TwoStageAllReduce::Begin(const Round& round, int index,
+                                      absl::Span<const Range> tensors, Buffer values) {
+  if (nodes_.size() == 1) return absl::OkStatus();
+  const auto planned = static_cast<int>(buckets_.size());
+  if (index > planned || (!in_flight_.empty() && index != in_flight_.back()->index + 1)) {
+    return absl::FailedPreconditionError("an all-reduce has begun before the last one has ended");
+  }
+  if (values.place == Place::kDevice && options_.kernels == nullptr) {
+    return absl::FailedPreconditionError("this program lacks the compressor's kernels for a GPU");
+  }
+  if (index == planned || !buckets_[index]->IsPlannedFor(tensors, values)) {
+    RETURN_IF_ERROR(Plan(index, tensors, values));
+  }
+  round_ = round;
+  Bucket* const bucket = buckets_[index].get();
+  bucket->values = values;
+  RETURN_IF_ERROR(has_shared_nodes_ ? BeginNodeMean(bucket) : BeginFirstStage(bucket));
+  RETURN_IF_ERROR(MoveOn());
+  in_flight_.push_back(bucket);
+  return absl::OkStatus();
+}
+
+absl::Status TwoStageAllReduce::Finish() {
+  while (!in_flight_.empty() && HasFurtherStage(*in_flight_.back())) RETURN_IF_ERROR(MoveOn());
+  if (has_shared_nodes_) {
+    for (Bucket* const bucket : in_flight_) {
+      RETURN_IF_ERROR(bucket->Wait());
+      RETURN_IF_ERROR(PostSlots(bucket, kInsideNode, bucket->plan.inside_node));
+    }
+  }
+  for (Bucket* const bucket : in_flight_) {
+    RETURN_IF_ERROR(bucket->Wait());
+    RETURN_IF_ERROR(Decode(bucket, bucket->plan.result, bucket->of_result));
+  }
+  in_flight_.clear();
+  return absl::OkStatus();
+}
+
+}  // namespace starling

@@ -1,0 +1,190 @@
+#include "comm/two_stage_all_reduce.h"
+
+#include <cmath>
+#include <cstdint>
+#include <memory>
+#include <numeric>
+#include <vector>
+
+#include "comm/backend.h"
+#include "core/create_from_text.h"
+#include "core/ops/ops.h"
+#include "core/random/random.h"
+#include "core/registry.h"
+#include "core/status.h"
+#include "gtest/gtest.h"
+
+namespace starling {
+namespace {
+
+using Values = std::vector<float>;
+
+const std::vector<int64_t> kTensorSizes = {1, 256, 5000, 0, 300, 512, 7777, 40};
+constexpr uint64_t kSeed = 5;
+constexpr int64_t kLastStep = 2;
+
+const Compressor& FourBits() {
+  static const Compressor* const compressor =
+      CreateFromText<Compressor>("hadamard", "bits: 4").value().release();
+  return *compressor;
+}
+
+const BlockwiseCompressor& Codec() { return *TwoStageCompressor(&FourBits(), 0); }
+
+Values ValuesOfWorker(int rank) {
+  Random random(StreamKey(1, Purpose::kTest, rank, 0));
+  Values values(std::accumulate(kTensorSizes.begin(), kTensorSizes.end(), int64_t{0}));
+  for (float& value : values) value = static_cast<float>(random.Normal());
+  return values;
+}
+
+Buffer BufferOf(Values& values) { return AsBuffer(absl::MakeSpan(values)); }
+
+std::vector<Range> TensorsFrom(size_t first, size_t end) {
+  std::vector<Range> tensors;
+  int64_t offset = 0;
+  for (size_t i = first; i < std::min(end, kTensorSizes.size()); offset += kTensorSizes[i++]) {
+    tensors.push_back({offset, kTensorSizes[i]});
+  }
+  return tensors;
+}
+
+NodeRanks NodesOf(const std::vector<int>& node_of_rank) {
+  std::vector<int> ranks(node_of_rank.size());
+  std::iota(ranks.begin(), ranks.end(), 0);
+  return GroupByNode(ranks, node_of_rank);
+}
+
+absl::Status AverageInBuckets(TwoStageAllReduce* all_reduce, const TwoStageAllReduce::Round& round,
+                              size_t tensors_per_bucket, Buffer values) {
+  int bucket = 0;
+  int64_t offset = 0;
+  for (size_t first = 0; first < kTensorSizes.size(); first += tensors_per_bucket) {
+    const std::vector<Range> tensors = TensorsFrom(first, first + tensors_per_bucket);
+    const int64_t count = tensors.back().offset + tensors.back().count;
+    RETURN_IF_ERROR(all_reduce->Begin(round, bucket++, tensors, values.Slice(offset, count)));
+    offset += count;
+  }
+  return all_reduce->Finish();
+}
+
+// Returns each worker's mean. Its first step has other buckets than the later ones, as under DDP.
+std::vector<Values> Means(const std::vector<int>& node_of_rank, size_t tensors_per_bucket,
+                          Values (*values_of)(int rank) = ValuesOfWorker) {
+  const auto workers = static_cast<int>(node_of_rank.size());
+  std::vector<Values> means(workers);
+  PluginRef threads;
+  threads.set_name("threads");
+  const auto backend = Registry<Backend>::Global().Create(threads, {workers, 1, workers}).value();
+  const absl::Status status = backend->Run([&](Communicator* comm) -> absl::Status {
+    TwoStageAllReduce all_reduce(comm, NodesOf(node_of_rank), {&Codec(), nullptr, kSeed});
+    Values& values = means[comm->rank()];
+    for (int64_t step = 0; step <= kLastStep; ++step) {
+      values = values_of(comm->rank());
+      const size_t tensors = step == 0 ? kTensorSizes.size() : tensors_per_bucket;
+      RETURN_IF_ERROR(
+          AverageInBuckets(&all_reduce, {step, 0, 1.0 / workers}, tensors, BufferOf(values)));
+    }
+    return absl::OkStatus();
+  });
+  EXPECT_EQ(status, absl::OkStatus());
+  return means;
+}
+
+// The same on whole vectors, without any message.
+Values SerialMean(const std::vector<int>& node_of_rank) {
+  const std::vector<Range> tensors = TensorsFrom(0, kTensorSizes.size());
+  const auto signs = [](int stage) {
+    return StreamKey(kSeed, Purpose::kCompression, stage, kLastStep);
+  };
+  Values mean = ValuesOfWorker(0);
+  std::vector<Arena> messages;
+  const auto encoded_mean = [&](int stage) {
+    const Buffer message = messages.emplace_back(BufferOf(mean).count, DType::kByte).buffer();
+    Codec().EncodeBlocks(tensors, BufferOf(mean), signs(stage), message);
+    return message;
+  };
+  std::vector<Source> of_nodes;
+  for (const std::vector<int>& node : NodesOf(node_of_rank)) {
+    const auto size = static_cast<double>(node.size());
+    ops::Zero(BufferOf(mean));
+    for (const int rank : node) {
+      Values values = ValuesOfWorker(rank);
+      ops::Axpy(1 / size, BufferOf(values), BufferOf(mean));
+    }
+    of_nodes.push_back({1.0 / static_cast<double>(node_of_rank.size()) * size, encoded_mean(0)});
+  }
+  EXPECT_TRUE(Codec().DecodeBlocks(tensors, of_nodes, signs(0), BufferOf(mean)));
+  if (of_nodes.size() == 2) return mean;
+  EXPECT_TRUE(Codec().DecodeBlocks(tensors, {{1, encoded_mean(1)}}, signs(1), BufferOf(mean)));
+  return mean;
+}
+
+const std::vector<std::vector<int>> kClusters = {
+    {0, 1},       {0, 0, 0},          {0, 0, 1, 1},          {0, 1, 1, 1},
+    {0, 1, 2, 3}, {0, 1, 2, 0, 1, 2}, {0, 0, 1, 2, 2, 2, 1}, {0, 1, 1, 1, 1, 1, 2, 2, 3},
+};
+
+TEST(TwoStageAllReduce, AllWorkersGetTheBitsOfTheSerialRuleWithAnyBuckets) {
+  for (const std::vector<int>& cluster : kClusters) {
+    const Values expected = SerialMean(cluster);
+    for (const size_t tensors_per_bucket : {1, 3, 8}) {
+      for (const Values& mean : Means(cluster, tensors_per_bucket)) {
+        ASSERT_TRUE(mean == expected) << testing::PrintToString(cluster) << tensors_per_bucket;
+      }
+    }
+  }
+}
+
+TEST(TwoStageAllReduce, EachStageAddsTheErrorOfOneMessage) {
+  for (const std::vector<int>& cluster : kClusters) {
+    Values exact(ValuesOfWorker(0).size());
+    for (int rank = 0; rank < static_cast<int>(cluster.size()); ++rank) {
+      Values values = ValuesOfWorker(rank);
+      ops::Axpy(1.0 / static_cast<double>(cluster.size()), BufferOf(values), BufferOf(exact));
+    }
+    Values mean = Means(cluster, 3)[0];
+    const double error = ops::SquaredDistance(BufferOf(mean), BufferOf(exact));
+    const int stages = NodesOf(cluster).size() == 2 ? 1 : 2;
+    EXPECT_NEAR(error / ops::Dot(BufferOf(exact), BufferOf(exact)), 0.0116 * stages, 0.002);
+  }
+}
+
+TEST(TwoStageAllReduce, AnInfinityReachesEveryWorkerAndZerosStay) {
+  const auto values_of = [](int rank) {
+    Values values = ValuesOfWorker(rank);
+    values[0] = 0;
+    if (rank == 1) values[1000] = INFINITY;
+    return values;
+  };
+  for (const std::vector<int>& cluster : kClusters) {
+    for (const Values& mean : Means(cluster, 3, values_of)) {
+      EXPECT_EQ(mean[0], 0);
+      EXPECT_FALSE(std::isfinite(mean[1000]));
+      EXPECT_TRUE(std::isfinite(mean.back()));
+    }
+  }
+}
+
+TEST(TwoStageAllReduce, WhatANodeSendsDoesNotGrowWithTheNodes) {
+  constexpr int64_t kBlocks = 7680;
+  for (const int count : {2, 3, 16, 64}) {
+    std::vector<int> node_of_rank;
+    for (int node = 0; node < count; ++node) {
+      node_of_rank.insert(node_of_rank.end(), 1 << node % 3, node);
+    }
+    const NodeRanks nodes = NodesOf(node_of_rank);
+    for (const std::vector<int>& node : nodes) {
+      for (const int rank : node) {
+        const TwoStagePlan plan = PlanTwoStages(nodes, rank, kBlocks);
+        int64_t sent = 0;
+        for (const auto& send : plan.first_stage.sends) sent += send.blocks.count;
+        for (const auto& send : plan.second_stage.sends) sent += send.blocks.count;
+        EXPECT_EQ(sent * static_cast<int64_t>(node.size()), 2 * kBlocks * (count - 1) / count);
+      }
+    }
+  }
+}
+
+}  // namespace
+}  // namespace starling

@@ -1,0 +1,53 @@
+// Who sends which blocks of a bucket to whom in a TwoStageAllReduce, as one worker sees it.
+//
+// The workers of a node divide the blocks into shares. The borders of all nodes' shares cut the
+// bucket into segments, each of which one worker of every node carries. With more than two nodes,
+// those carriers divide the segment again, and each owns the sum of its piece.
+#ifndef COMM_TWO_STAGE_PLAN_H_
+#define COMM_TWO_STAGE_PLAN_H_
+
+#include <cstdint>
+#include <vector>
+
+#include "core/layout.h"
+
+namespace starling {
+
+// The ranks of each node's workers, in the order of all additions.
+using NodeRanks = std::vector<std::vector<int>>;
+
+// All ranges count blocks. Encoded blocks lie in one array of `slots` blocks.
+struct TwoStagePlan {
+  struct Transfer {
+    int peer = 0;
+    Range blocks;
+  };
+  struct Exchange {
+    std::vector<Transfer> sends;
+    std::vector<Transfer> receives;
+  };
+  struct Sum {
+    Range blocks;                   // of the bucket
+    std::vector<int64_t> messages;  // their first slots, by node
+  };
+
+  int64_t slots = 0;
+  std::vector<Transfer> shares;  // of the bucket, for each worker of this node
+  Range share;                   // this worker's
+  int64_t slot_of_share = 0;
+
+  // These move slots. The mean of an owned piece is encoded into the slots of its own numbers.
+  Exchange first_stage;
+  std::vector<Sum> owned;
+  Exchange second_stage;
+  Exchange inside_node;
+
+  Sum result;  // of one message after a second stage
+};
+
+// There are at least two nodes, and one of them has `rank`.
+TwoStagePlan PlanTwoStages(const NodeRanks& nodes, int rank, int64_t blocks);
+
+}  // namespace starling
+
+#endif  // COMM_TWO_STAGE_PLAN_H_

@@ -1,0 +1,49 @@
+// The mean of all living workers' buckets, by comm/two_stage_all_reduce.h with mixing.compressor.
+#ifndef OPTIM_TWO_STAGE_AVERAGE_H_
+#define OPTIM_TWO_STAGE_AVERAGE_H_
+
+#include <cstdint>
+#include <memory>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/types/span.h"
+#include "comm/two_stage_all_reduce.h"
+#include "optim/algorithm.h"
+#include "optim/worker.h"
+
+namespace starling {
+
+// Returns whether each member of a group gets every other one's message, so that its traffic grows
+// with the group. `compressor` may be null.
+bool AllGathersMessages(const AlgorithmFacts& facts, const Compressor* compressor, double memory);
+
+class TwoStageAverage {
+ public:
+  // Returns null for other compressors, with error feedback, and where a message may not arrive.
+  static std::unique_ptr<TwoStageAverage> CreateIfPossible(const Worker& worker);
+
+  // No average may be under way.
+  void SetMembers(absl::Span<const int> ranks);
+
+  // Buckets begin in their order. Without mixing.overlap this also waits.
+  absl::Status Begin(int64_t step, int bucket, Buffer values);
+
+  // Waits for all buckets that have begun.
+  absl::Status End() { return all_reduce_->Finish(); }
+
+ private:
+  TwoStageAverage(const Worker& worker, const BlockwiseCompressor* compressor);
+
+  Communicator* const comm_;
+  const bool overlaps_;
+  std::unique_ptr<CompressorKernels> own_kernels_;
+  TwoStageAllReduce::Options options_;
+  std::vector<std::vector<Range>> tensors_;  // by bucket
+  double weight_ = 1;
+  std::unique_ptr<TwoStageAllReduce> all_reduce_;
+};
+
+}  // namespace starling
+
+#endif  // OPTIM_TWO_STAGE_AVERAGE_H_

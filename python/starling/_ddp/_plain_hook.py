@@ -1,0 +1,123 @@
+"""The quantized all-reduce as a communication hook of a DDP that Starling has not made."""
+
+import itertools
+from typing import TypeVar
+
+import torch
+import torch.distributed as dist
+from torch.nn.parallel import DistributedDataParallel
+
+from starling._base import _torch_internals
+from starling._base._errors import ConfigError
+from starling._base.gpu import _device
+from starling._comm import _gloo_threads, _nodes
+from starling._ddp._quantized import Messages, Pass, Placement, QuantizedAllReduce
+from starling._method.plan._stages import WIDTHS
+from starling._model._hooks import not_compiled
+
+_T = TypeVar("_T")
+_TAG = 0x57A2  # It keeps gloo from matching the script's own messages with ours.
+
+
+class _GroupTransport:
+    """Sends over DDP's own process group, with that group's timeout."""
+
+    def __init__(self, group: "dist.ProcessGroup", is_gloo: bool) -> None:
+        self._group = group
+        self._is_gloo = is_gloo
+        self._ranks = dist.get_process_group_ranks(group)
+        self._handles = itertools.count()
+        self._works: dict[int, list[dist.Work]] = {}
+
+    def exchange(self, sends: Messages, receives: Messages) -> int:
+        incoming, outgoing = (
+            [(rank, _device.view(buffer)) for rank, buffer in messages]
+            for messages in (receives, sends)
+        )
+        handle = next(self._handles)
+        if self._is_gloo:
+            self._works[handle] = _gloo_threads.post(self._group, incoming, outgoing, _TAG)
+        else:
+            operations = [
+                dist.P2POp(post, message, self._ranks[rank], self._group)
+                for post, messages in ((dist.irecv, incoming), (dist.isend, outgoing))
+                for rank, message in messages
+            ]
+            self._works[handle] = dist.batch_isend_irecv(operations)
+        return handle
+
+    def wait(self, handle: int) -> None:
+        for work in self._works.pop(handle):
+            work.wait()
+
+
+class _PlainHook:
+    """The state of `average`."""
+
+    def __init__(self, group: "dist.ProcessGroup", all_reduce: QuantizedAllReduce) -> None:
+        self._group = group
+        self._all_reduce = all_reduce
+        self._passes = 0
+        self._in_flight: list[tuple[torch.Tensor, torch.futures.Future[torch.Tensor]]] = []
+
+    @not_compiled
+    def average(self, bucket: dist.GradBucket) -> torch.futures.Future[torch.Tensor]:
+        gradients = bucket.buffer()
+        mean: torch.futures.Future[torch.Tensor] = torch.futures.Future()
+        if gradients.is_sparse:
+            dist.all_reduce(gradients.div_(self._group.size()), group=self._group)
+        else:
+            self._all_reduce.start(bucket, Pass(self._passes, 0), self._group.size())
+        self._in_flight.append((gradients, mean))
+        if bucket.is_last():
+            self._all_reduce.finish()
+            for values, future in self._in_flight:
+                future.set_result(values)
+            self._in_flight = []
+            self._passes += 1
+        return mean
+
+
+def _gather(value: _T, group: "dist.ProcessGroup", device: torch.device) -> list[_T]:
+    values = [value] * group.size()
+    with _device.current(device):
+        dist.all_gather_object(values, value, group)
+    return values
+
+
+def register_quantized_hook(model: DistributedDataParallel, bits: int = 4, seed: int = 0) -> None:
+    """Makes a DDP send its gradients between nodes in a few bits each. All processes call it.
+
+    Inside a node the sum is exact, unless the job has only one node. All processes get the same
+    mean, and nothing needs to be saved. Sparse gradients are sent exactly.
+
+    Args:
+        model: A DistributedDataParallel that has no communication hook yet.
+        bits: 8, 4, 3, 2 or 1. Below 4, a step makes less progress (docs/compression.md).
+        seed: That of the random rotations. It must be equal in all processes.
+    """
+    if not isinstance(model, DistributedDataParallel):
+        raise ConfigError(
+            f"the hook is for torch's DistributedDataParallel, not for a {type(model).__name__}; "
+            'give starling.DataParallel method="methods/quantized_allreduce"'
+        )
+    if type(bits) is not int or bits not in WIDTHS:
+        raise ConfigError(f"bits must be 8, 4, 3, 2 or 1, not {bits!r}")
+    if getattr(model, "skip_all_reduce_unused_params", False):
+        raise ConfigError("the hook needs every bucket, so leave out skip_all_reduce_unused_params")
+    if _torch_internals.compiles_reducer(model):
+        raise ConfigError('the hook needs DDP\'s buckets, which "python_reducer" does not have')
+    group = model.process_group
+    device = _device.of(model)
+    by_device = dict(one.split(":") for one in dist.get_backend_config(group).split(","))
+    library = by_device.get(device.type)
+    if _device.is_gpu(device) and library == "gloo":
+        raise ConfigError("on GPUs the hook needs NCCL, since gloo sends only from the host")
+    if len(set(settings := _gather((bits, seed), group, device))) > 1:
+        raise ConfigError(f"the processes differ in their bits or their seed: {settings}")
+    places = _gather(_nodes.ProcessLocation.of_process(), group, device)
+    nodes = _nodes.ranks_by_node(dict(enumerate(places)))
+    placement = Placement(group.rank(), _nodes.index_by_rank(nodes), device)
+    transport = _GroupTransport(group, is_gloo=library == "gloo")
+    all_reduce = QuantizedAllReduce(bits, transport, placement, seed % 2**64)
+    model.register_comm_hook(_PlainHook(group, all_reduce), _PlainHook.average)

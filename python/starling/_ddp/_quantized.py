@@ -1,0 +1,70 @@
+"""Hands DDP's buckets to the quantized all-reduce of comm/two_stage_all_reduce.h."""
+
+from typing import NamedTuple, Protocol
+
+import torch
+import torch.distributed as dist
+
+from starling import _engine
+from starling._base.gpu import _device
+
+Messages = list[tuple[int, _device.Buffer]]  # each with the rank at its other end
+
+
+class Transport(Protocol):
+    """Carries messages, which are matched by their order."""
+
+    def exchange(self, sends: Messages, receives: Messages) -> int: ...
+
+    def wait(self, handle: int) -> None: ...
+
+
+class Placement(NamedTuple):
+    """Where this process is among those that average."""
+
+    rank: int
+    node_of_rank: list[int]
+    device: torch.device
+
+
+class Pass(NamedTuple):
+    """A backward pass, which all processes name alike. The signs are drawn for it."""
+
+    step: int
+    number: int  # within that step
+
+
+class QuantizedAllReduce:
+    """Averages the dense buckets of one backward pass after the other."""
+
+    def __init__(self, bits: int, transport: Transport, placement: Placement, seed: int) -> None:
+        rank, node_of_rank, device = placement
+        self.bits = bits
+        self._transport = transport  # The engine holds no reference.
+        self._is_on_gpu = _device.is_gpu(device)
+        if self._is_on_gpu:
+            _device.use(device, deterministic=False)
+        codec = _engine.HadamardCodec(bits, self._is_on_gpu)
+        self._engine = _engine.TwoStageAllReduce(codec, transport, node_of_rank, rank, seed)
+        self._addresses: list[int] = []  # of the buckets in flight
+
+    @property
+    def bytes_sent(self) -> int:
+        return self._engine.bytes_sent()
+
+    def start(self, bucket: dist.GradBucket, of_pass: Pass, divisor: int) -> None:
+        """The bucket must stay alive until `finish` has put the mean into it."""
+        gradients = bucket.buffer()
+        sizes = [parameter.numel() for parameter in bucket.parameters()]
+        if sum(sizes) != len(gradients):  # It has both parts of complex numbers.
+            sizes = [2 * size for size in sizes]
+        buffer = _device.buffer_of(gradients)
+        self._engine.begin(*of_pass, 1 / divisor, len(self._addresses), sizes, buffer)
+        self._addresses.append(buffer[0])
+
+    def finish(self) -> None:
+        self._engine.finish()
+        while self._addresses:
+            address = self._addresses.pop()
+            if self._is_on_gpu:
+                _device.free(address)
