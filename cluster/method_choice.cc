@@ -30,7 +30,7 @@ constexpr double kMsPerTurn = 1;
 constexpr int kWidthsOfAuto[] = {8, 4, 3, 2};
 
 // The bytes that encoding and decoding move for each parameter, or the host's time in such bytes.
-constexpr double kBytesOfCodec = 270;
+constexpr double kBytesOfCodec = 315;
 constexpr double kBytesOfCodecOnHost = 9;
 constexpr double kBitsOfScale = 32.0 / 256;  // for each parameter
 

@@ -61,6 +61,15 @@ class FrameworksTest(unittest.TestCase):
             assert_same(resumed["w"], end["w"], 0)
 
     @on(4)
+    def test_the_quantized_recipe_keeps_one_model_in_each_framework(self):
+        def after_step(job, api):
+            self.assertEqual(count_models(job.model), 1)
+
+        options = {"method": "methods/quantized_allreduce"}
+        for framework in "trainer", "lightning", "accelerate", "fabric":
+            job(framework, EVALUATES, options, after_step=after_step).run(framework)
+
+    @on(4)
     def test_trainer(self):
         assert_same(job("a").run("trainer")["w"], job("b", is_plain=True).run("trainer")["w"], 0)
         self.check_resumes("trainer", self.check_change("trainer"))

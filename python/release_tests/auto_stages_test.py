@@ -261,6 +261,7 @@ class ObstaclesTest(unittest.TestCase):
             for _ in range(9):
                 optimizer.step(closure)
         self.assertIn("rules out: LBFGS", text.getvalue())
+        self.assertEqual(model.history["choice"][-1]["precision"], "BF16")
         self.assertEqual(count_models(model), 1)
 
     @on(2)

@@ -27,7 +27,7 @@ from staged_jobs import (
 from starling._loop import _stages
 from torch import nn
 from torch.nn.parallel import DistributedDataParallel
-from workers import assert_same, loss, on, train
+from workers import assert_same, loss, on, run, train
 
 ALL_REDUCE = "methods/allreduce"
 RECIPE = "quantized_allreduce"
@@ -170,6 +170,18 @@ class ScriptTest(unittest.TestCase):
         self.assertEqual(count_models(train(*loop[:2], range(3))), 1)
         self.assertLess(loss(loop.model, 9), 1.02 * loss(exact, 9))
 
+    def test_the_survivors_name_a_process_that_has_died(self):
+        def work():
+            on_nodes_of(1)
+            loop = started("DataParallel", method=RECIPE, bucket_cap_mb=0.001)
+            train(*loop[:2], range(2))
+            if dist.get_rank() == 2:
+                next(loop.model.parameters()).register_hook(lambda _: os._exit(1))
+            with self.assertRaisesRegex(starling.RunError, "worker 2 is dead"):
+                train(*loop[:2], range(2, 4))
+
+        run(3, work, lost=[2])
+
     @on(2)
     def test_mistakes_are_refused(self):
         for make, words in [
@@ -222,7 +234,7 @@ class AutoTest(unittest.TestCase):
     @on(2)
     def test_short_messages_are_merged_unless_the_script_has_named_their_size(self):
         on_nodes_of(1)
-        pretend_waits(0.1)
+        pretend_waits(0.2)
         for options, merges in ({}, True), ({"bucket_cap_mb": 0.9}, False):
             net = deep_net()
             loop = apis.wrap("DataParallel", net, apis.adamw(net, 1e-4), "auto", **options)

@@ -25,6 +25,7 @@ from starling._frameworks.sites._site import Site
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle, declare_timeout, unwrapped_optimizer
 from starling._loop._optimizer import Optimizer
+from starling._method.plan._stages import QUANTIZED
 
 if TYPE_CHECKING:
     from torch.utils.data import DataLoader
@@ -277,8 +278,9 @@ class Trainer(transformers.Trainer):
                 model = self.accelerator.unwrap_model(self.model, keep_torch_compile=False)
                 site.set_unsaved_weights(_unsaved_weights(model))
         self._refuse_unsupported()
-        # method="auto" begins as DDP, unless the script names its workers.
-        begins_as_ddp = method == "auto" and not (options.get("group") or self.is_fsdp_enabled)
+        # These methods begin as DDP, unless the script names its workers.
+        has_groups = options.get("group") or self.is_fsdp_enabled
+        begins_as_ddp = method in ("auto", QUANTIZED) and not has_groups
         self._wraps_model = site is not None or (begins_as_ddp and self.args.world_size > 1)
         if options.get("group") == "node" and not site:
             self._group_by_node()

@@ -52,6 +52,7 @@ class StageJob(NamedTuple):
     recipe: LocalSteps
     bucket_bytes: list[int]
     may_merge_buckets: bool
+    may_quantize: bool
     run_steps: int
 
 
@@ -235,13 +236,16 @@ class StageChooser:
             return from_wait
         ring_passes = 2 - 2 / len(job.node)
         of_probe = self._probed.link.ms_per_mb / ring_passes
-        if running.method is not Method.QUANTIZED:
-            self._rate_over_probe = min(from_wait / of_probe, _MOST_WAIT_OVER_LINK)
+        if running.method is Method.QUANTIZED:
+            return max(self._rate_over_probe, 1) * of_probe
+        self._rate_over_probe = min(from_wait / of_probe, _MOST_WAIT_OVER_LINK)
         return self._rate_over_probe * of_probe
 
     def _verdict(self, waits: Waits, job: StageJob, running: Stage) -> _Verdict:
         times = self._measurement(waits, job, running)
         candidates = _engine.candidates_of_auto(times, job.model, job.recipe)
+        if not job.may_quantize:
+            candidates = [one for one in candidates if not one.predict(times).bits]
         predictions = [candidate.predict(times) for candidate in candidates]
         widths = [(one.method, one.bits) for one in (_stage_of(one, 0) for one in predictions)]
         width = running.method, running.bits

@@ -71,13 +71,14 @@ class GradientHook:
     def set_bfloat16(self, sends_bfloat16: bool) -> None:
         self._sends_bfloat16 = sends_bfloat16
 
-    def set_bits(self, bits: int, placement: Placement, seed: int) -> None:
-        """With 0 bits, it does not quantize."""
-        if bits != (self._quantized.bits if self._quantized else 0):
-            self._bytes_sent = self.bytes_sent
-            self._quantized = None
-            if bits:
-                self._quantized = QuantizedAllReduce(bits, self._transport, placement, seed)
+    def quantize(self, bits: int, placement: Placement, seed: int) -> None:
+        if self._quantized is None or self._quantized.bits != bits:
+            self.stop_quantizing()
+            self._quantized = QuantizedAllReduce(bits, self._transport, placement, seed)
+
+    def stop_quantizing(self) -> None:
+        self._bytes_sent = self.bytes_sent
+        self._quantized = None
 
     @property
     def bytes_sent(self) -> int:
@@ -128,6 +129,8 @@ class GradientHook:
         except BaseException:
             with self._session.abort_on_error():  # The others must hear of it at once.
                 self.comm.abort()
+                if self._quantized is not None:
+                    self._quantized.release_buckets()
                 raise
 
     def _send(self, bucket: dist.GradBucket) -> "torch.futures.Future[torch.Tensor]":

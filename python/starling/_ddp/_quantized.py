@@ -34,6 +34,10 @@ class Pass(NamedTuple):
     number: int  # within that step
 
 
+# gloo may write into the memory of these, also after a backward pass has failed.
+_unfinished: set["QuantizedAllReduce"] = set()
+
+
 class QuantizedAllReduce:
     """Averages the dense buckets of one backward pass after the other."""
 
@@ -46,25 +50,32 @@ class QuantizedAllReduce:
             _device.use(device, deterministic=False)
         codec = _engine.HadamardCodec(bits, self._is_on_gpu)
         self._engine = _engine.TwoStageAllReduce(codec, transport, node_of_rank, rank, seed)
-        self._addresses: list[int] = []  # of the buckets in flight
+        self._in_flight: list[tuple[torch.Tensor, int]] = []  # the buckets, with their addresses
 
     @property
     def bytes_sent(self) -> int:
         return self._engine.bytes_sent()
 
     def start(self, bucket: dist.GradBucket, of_pass: Pass, divisor: int) -> None:
-        """The bucket must stay alive until `finish` has put the mean into it."""
+        """`finish` puts the mean into the bucket."""
         gradients = bucket.buffer()
         sizes = [parameter.numel() for parameter in bucket.parameters()]
         if sum(sizes) != len(gradients):  # It has both parts of complex numbers.
             sizes = [2 * size for size in sizes]
         buffer = _device.buffer_of(gradients)
-        self._engine.begin(*of_pass, 1 / divisor, len(self._addresses), sizes, buffer)
-        self._addresses.append(buffer[0])
+        index = len(self._in_flight)
+        self._in_flight.append((gradients, buffer[0]))
+        _unfinished.add(self)
+        self._engine.begin(*of_pass, 1 / divisor, index, sizes, buffer)
 
     def finish(self) -> None:
         self._engine.finish()
-        while self._addresses:
-            address = self._addresses.pop()
+        self.release_buckets()
+
+    def release_buckets(self) -> None:
+        """No message may be under way."""
+        _unfinished.discard(self)
+        while self._in_flight:
+            _, address = self._in_flight.pop()
             if self._is_on_gpu:
                 _device.free(address)

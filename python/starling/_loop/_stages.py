@@ -68,6 +68,7 @@ class Stages:
         self.is_replayed = self._recorded is not None
         self._keeps_looking = asked.adapts and not self.is_on_one_machine
         self._run_steps = 0
+        self._may_quantize = True
         self._node_time_share: float | None = None
         self._meter = WaitMeter(self._device)
         self.is_measuring = False
@@ -151,7 +152,10 @@ class Stages:
         placement = Placement(dist.get_rank(), machine_of_rank, self._device)
         for hook in self.hooks:
             hook.set_bfloat16(method is Method.BFLOAT16)
-            hook.set_bits(self.current.bits, placement, self.base.facts.seed)
+            if method is Method.QUANTIZED:
+                hook.quantize(self.current.bits, placement, self.base.facts.seed)
+            else:
+                hook.stop_quantizing()
         self.restart_meter()
 
     def begin_step(self, step: int) -> None:
@@ -186,6 +190,10 @@ class Stages:
         earlier = [one for one in self.entries if one.at_step < stage.at_step]
         self.restore([*earlier, stage], stage.at_step)
 
+    def note_optimizer(self, optimizer: torch.optim.Optimizer) -> None:
+        """LBFGS takes differences of gradients, which would consist of the codec's noise."""
+        self._may_quantize &= not isinstance(optimizer, torch.optim.LBFGS)
+
     def set_run_steps(self, steps: int) -> None:
         self._run_steps = steps
 
@@ -203,7 +211,7 @@ class Stages:
                 self._begin(Stage(step, Method.NODES))
                 return
             self._report.tell_obstacle(obstacle)
-        if self.runs_hooks and self.current.method is not Method.QUANTIZED:
+        if self.runs_hooks and self._may_quantize and self.current.method is not Method.QUANTIZED:
             self._report.tell_quantized_start(_FIRST_BITS, _LONGEST_ALL_REDUCE_SECONDS)
             self._begin(Stage(step, Method.QUANTIZED, bits=_FIRST_BITS))
 
@@ -300,6 +308,7 @@ class Stages:
             recipe=LocalSteps.of(self.base.facts),
             bucket_bytes=bucket_bytes,
             may_merge_buckets=not any(map(self._keeps_buckets, self.wrappers)),
+            may_quantize=self._may_quantize,
             run_steps=self._run_steps,
         )
 
@@ -367,6 +376,8 @@ class Stages:
     def close(self) -> None:
         self.is_measuring = False
         self._meter.restart()
+        for hook in self.hooks:
+            hook.stop_quantizing()
         if self._host_comm is not None:
             self._host_comm.abandon()  # The others may close much later.
             self._host_comm.close(wait=True)

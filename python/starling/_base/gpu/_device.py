@@ -1,9 +1,11 @@
 """Tensors over the engine's buffers, and the operations of its GPU (python/loop/torch_device.h)."""
 
+import bisect
 import contextlib
 import ctypes
 import functools
 import itertools
+import threading
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 
@@ -50,6 +52,8 @@ _gpu: torch.device | None = None
 _matches_cpu_bitwise = False
 # The memory that the engine knows, by address: its size, and what returns it as a flat tensor.
 _blocks: dict[int, tuple[int, _Provide]] = {}
+_block_starts: list[int] = []  # sorted, since a large model has thousands
+_blocks_lock = threading.RLock()  # Lanes have threads of their own.
 _scattered_addresses: set[int] = set()
 # The engine only passes a GPU's addresses back to us, so these need not be real.
 _handles = itertools.count(1 << 62, 1 << 40)
@@ -103,10 +107,27 @@ def use(device: torch.device, deterministic: bool) -> None:
     _matches_cpu_bitwise = deterministic or (_matches_cpu_bitwise and bool(_blocks))
 
 
+def _add_block(address: int, size: int, provide: _Provide) -> None:
+    with _blocks_lock:
+        if address not in _blocks:
+            bisect.insort(_block_starts, address)
+        _blocks[address] = size, provide
+
+
+def _block_at(address: int) -> tuple[int, _Provide] | None:
+    """Returns the start of the block that has `address`, if there is one."""
+    with _blocks_lock:
+        if not (after := bisect.bisect_right(_block_starts, address)):
+            return None
+        start = _block_starts[after - 1]
+        length, provide = _blocks[start]
+    return (start, provide) if address < start + length else None
+
+
 def register_provider(size: int, provide: _Provide) -> int:
     """Returns an address for the engine, until `free`. Each use of it calls `provide`."""
     address = next(_handles)
-    _blocks[address] = size, provide
+    _add_block(address, size, provide)
     return address
 
 
@@ -134,7 +155,7 @@ def synchronize(device: torch.device) -> None:
 
 
 def _register(block: torch.Tensor) -> int:
-    _blocks[block.data_ptr()] = len(block), lambda: block
+    _add_block(block.data_ptr(), len(block), lambda: block)
     return block.data_ptr()
 
 
@@ -148,7 +169,10 @@ def allocate_page_locked(size: int) -> int:
 
 
 def free(address: int) -> None:
-    _blocks.pop(address, None)
+    with _blocks_lock:
+        if address in _blocks:
+            del _block_starts[bisect.bisect_left(_block_starts, address)]
+            del _blocks[address]
     _scattered_addresses.discard(address)
     if not _blocks:
         _constants.release()
@@ -178,15 +202,15 @@ def _find(buffer: Buffer, owner: object = None) -> torch.Tensor | _Parts:
     dtype, size = _TYPES[name]
     if count == 0:
         return torch.empty(0, dtype=dtype, device="cpu")
-    for start, (length, provide) in tuple(_blocks.items()):
-        if start <= address < start + length:
-            block = provide()
-            begin = address - start
-            end = begin + count * size
-            if not isinstance(block, Scattered):
-                return block.data.view(torch.uint8)[begin:end].view(dtype)
-            width = torch.finfo(block.dtype).bits // 8
-            return _Parts(block.dtype, [*block.parts(begin // width, end // width)])
+    if found := _block_at(address):
+        start, provide = found
+        block = provide()
+        begin = address - start
+        end = begin + count * size
+        if not isinstance(block, Scattered):
+            return block.data.view(torch.uint8)[begin:end].view(dtype)
+        width = torch.finfo(block.dtype).bits // 8
+        return _Parts(block.dtype, [*block.parts(begin // width, end // width)])
     memory = _array_type(count * size).from_address(address)
     vars(memory)["owner"] = owner
     return torch.frombuffer(memory, dtype=dtype)

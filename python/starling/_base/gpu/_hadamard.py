@@ -58,7 +58,7 @@ def encode(blocks: torch.Tensor, bits: int, stream: Stream) -> torch.Tensor:
     half = 1 << (bits - 1)
     norms = torch.linalg.vector_norm(blocks, dim=-1, keepdim=True, dtype=torch.float64)
     units = norms.clamp(min=_LEAST_NORM).mul_(distance).to(blocks.dtype)
-    y = _rotated((blocks / units).mul_(_signs(stream, blocks)))
+    y = _rotated(blocks * _signs(stream, blocks)).div_(units)
     levels = y.floor().clamp_(-half, half - 1).add_(0.5)
     products = y.mul_(levels).sum(-1, keepdim=True)
     scales = (units / distance**2).div_(products).nan_to_num_(math.inf, math.inf)
