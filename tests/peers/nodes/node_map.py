@@ -15,10 +15,12 @@ The exit code is 1 if auto misses a goal in a cell with nodes:
 
   exact    where DDP waits for under 5 % of its step, it has DDP's bits and 1.03 times its step time
   sooner   elsewhere its expected time to a loss is below that of every peer
-  bytes    in a synchronization a node sends 1.5 one-bit models for each other node, plus headers
+  bytes    in a quantized step a node sends under twice the quantized model, and in a
+           synchronization of local steps 1.5 one-bit models for each other node, plus headers
 """
 
 import argparse
+import dataclasses
 import functools
 import hashlib
 import itertools
@@ -36,7 +38,7 @@ import starling
 import torch
 import torch.distributed as dist
 from starling import _engine
-from starling._auto._choice import LocalSteps, Measurement
+from starling._auto._choice import LocalSteps, Measurement, ModelSize
 from torch.distributed.algorithms.ddp_comm_hooks.default_hooks import bf16_compress_hook
 
 from tests.peers.nodes import sleeping_net
@@ -50,14 +52,19 @@ CELLS = {
     "4x2@0.9": "GPT-2, steps of 178 ms, 25 Gbit/s",
     "2x4@2.2": "GPT-2, steps of 178 ms, 10 Gbit/s",
     "2x4@10.7": "1 B parameters, steps of 3 s, 1 Gbit/s",
+    "4x1@2": "many nodes",
+    "8x1@2": "many nodes",
+    "16x1@2": "many nodes",
 }
 PEERS = ["DDP", "DDP bf16", "Decent-DP"]
 
 _BUCKET_MB = 0.25
 _MODEL_BYTES = 4 * sleeping_net.PARAMETERS
 _ONE_BIT_MODEL_BYTES = sleeping_net.PARAMETERS * (2048 / 8 + 8) / 2048
+_BITS_OF_SCALE = 32 / 256  # for each quantized parameter
 _MODELS_PER_PEER = 1.5
 _MODELS_OF_HEADERS = 3  # The scale model's messages are tiny, so their headers weigh a lot.
+_MOST_QUANTIZED_MODELS = 2.5  # with the headers
 _HIDDEN_WAIT = 0.05
 _MOST_EXACT_RATIO = 1.03
 _COMPARED_STEPS = 4  # after which all arms have made the same steps
@@ -96,6 +103,14 @@ class Row(NamedTuple):
     @property
     def makes_local_steps(self) -> bool:
         return self.choice.get("delay", 0) > 0
+
+    @property
+    def bits(self) -> int:
+        return int(self.choice.get("bits", 0))
+
+    @property
+    def quantized_models(self) -> float:
+        return self.bytes_per_step / (sleeping_net.PARAMETERS * (self.bits + _BITS_OF_SCALE) / 8)
 
     @property
     def one_bit_models(self) -> float:
@@ -208,6 +223,15 @@ def _worth_of_all_reduce(processes: int) -> float:
     return _engine.all_reduce_candidate().predict(_free_job(processes)).speedup
 
 
+def _worth_of_bits(bits: int, cell: Cell) -> float:
+    nodes = [node for node in range(cell.nodes) for _ in range(cell.processes)]
+    job = dataclasses.replace(_free_job(len(nodes)), node=nodes)
+    model = ModelSize(sleeping_net.PARAMETERS, 4, _ONE_BIT_MODEL_BYTES / 1e6, on_gpu=False)
+    candidates = _engine.candidates_of_auto(job, model, LocalSteps(fragments=16))
+    predictions = (candidate.predict(job) for candidate in candidates)
+    return next(one.speedup * one.step_ms for one in predictions if one.bits == bits)
+
+
 def _worth_of_local_steps(workers: int, interval: int, delay: int) -> float:
     recipe = LocalSteps(fragments=16)
     all_steps = workers * [_engine.IDLE_PERIOD]
@@ -220,6 +244,8 @@ def _time_to_loss(arm: str, row: Row, cell: Cell) -> float:
         return row.seconds
     if arm in ("Decent-DP", "gossip"):
         return row.seconds / _worth_of_local_steps(processes, 1, 1)
+    if row.bits:
+        return row.seconds / _worth_of_bits(row.bits, cell)
     if not row.makes_local_steps:
         return row.seconds / _worth_of_all_reduce(processes)
     workers = processes if arm == "auto process" else cell.nodes
@@ -233,6 +259,8 @@ def _print_row(arm: str, rows: dict[str, Row], cell: Cell) -> None:
     note = ""
     if row.makes_local_steps:
         note = f"interval {row.interval}, {row.one_bit_models:.1f} one-bit models in each"
+    elif row.bits:
+        note = f"{row.bits} bits, {row.quantized_models:.2f} quantized models in each step"
     elif row.choice.get("precision"):
         note = "bfloat16"
     elif arm != "DDP" and "DDP" in rows and row.digest == rows["DDP"].digest:
@@ -254,6 +282,8 @@ def _missed_goals(rows: dict[str, Row], cell: Cell) -> list[str]:
         missed += [f"sooner than {p}" for p in peers if own >= _time_to_loss(p, rows[p], cell)]
     most_models = _MODELS_PER_PEER * (cell.nodes - 1) + _MODELS_OF_HEADERS
     if auto.makes_local_steps and auto.one_bit_models > most_models:
+        missed.append("bytes")
+    if auto.bits and auto.quantized_models > _MOST_QUANTIZED_MODELS:
         missed.append("bytes")
     return missed
 
