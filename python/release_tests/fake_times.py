@@ -31,14 +31,20 @@ def pretend(exchange_steps: float, slowness: float = 1, compression_steps: float
     StepTimer._of_process = times  # type: ignore[method-assign, assignment]
 
 
-def pretend_waits(waiting_steps: float, node_time_share: float = 0) -> None:
+def pretend_waits(waiting_steps: float, node_time_share: float = 0, codec_steps: float = 0) -> None:
     """Lets an exact all-reduce wait for so many steps, and a narrower one for its share of them."""
 
     def times(stages: Stages) -> list[StepTimes]:
         bits = stages.current.bits or (16 if stages.current.method is Method.BFLOAT16 else 32)
         wait_ms = waiting_steps * STEP_MS * max(bits / 32, node_time_share)
-        made_up = {"period_ms": STEP_MS + wait_ms, "wait_ms": wait_ms, "overlap_ms": 0}
-        return [one._replace(**made_up, work_ms=0, overhead_ms=0) for one in _gather_times(stages)]
+        work_ms = codec_steps * STEP_MS if stages.current.bits else 0
+        made_up = StepTimes(
+            period_ms=STEP_MS + wait_ms + work_ms, wait_ms=wait_ms, work_ms=work_ms
+        )
+        return [
+            made_up._replace(number=one.number, reductions=one.reductions)
+            for one in _gather_times(stages)
+        ]
 
     Stages._gather_times = times  # type: ignore[method-assign, assignment]
     pretend_probes(waiting_steps * STEP_MS, node_time_share)

@@ -232,6 +232,17 @@ class AutoTest(unittest.TestCase):
         self.assertEqual(recipes_of(resumed), [exact, wide])
 
     @on(2)
+    def test_a_slow_codec_is_given_up_for_good_and_is_no_reason_for_local_steps(self):
+        on_nodes_of(1)
+        pretend_waits(1, codec_steps=2)
+        loop = started("DataParallel")
+        with printed():
+            train(*loop[:2], range(300))
+        exact, bits, last = recipes_of(loop)
+        self.assertEqual([exact, last], [ALL_REDUCE, "BF16"])
+        self.assertIn(bits, (8, 4))
+
+    @on(2)
     def test_short_messages_are_merged_unless_the_script_has_named_their_size(self):
         on_nodes_of(1)
         pretend_waits(0.2)

@@ -105,6 +105,8 @@ class StageChooser:
         self._buckets: BucketShares | None = None
         self._exact_work_ms = 0.0
         self._rate_over_probe = 1.0
+        # It outlasts a return to more bits, which the estimate alone would undo again and again.
+        self._quantized_excess_ms = 0.0
 
     @property
     def has_chosen(self) -> bool:
@@ -253,15 +255,17 @@ class StageChooser:
         # What the prediction lacks of the wait, any method would have to wait too.
         unexplained_ms = max(0, waits.wait_ms - predictions[index].wait_ms)
         work_ms = waits.compute_ms - max(waits.alone_ms) - times.overhead_ms
-        times = dataclasses.replace(
-            times,
-            overhead_ms=times.overhead_ms + unexplained_ms,
-            quantized_excess_ms=work_ms - predictions[index].work_ms if running.bits else 0,
-        )
+        estimated = dataclasses.replace(times, overhead_ms=times.overhead_ms + unexplained_ms)
+        if running.bits:
+            self._quantized_excess_ms = work_ms - predictions[index].work_ms
+        times = dataclasses.replace(estimated, quantized_excess_ms=self._quantized_excess_ms)
         favoured = 0 if self._is_provisional and waits.kind is WindowKind.FIRST else index
         chosen, predictions = _engine.choose_method(times, candidates, favoured)
         of_all_reduce = candidates[: sum(one.timetable is None for one in predictions)]
         chosen_width, _ = _engine.choose_method(times, of_all_reduce, favoured)
+        # The work of local steps is only estimated, so they must also beat the others' estimates.
+        if _engine.choose_method(estimated, candidates, favoured)[0] < len(of_all_reduce):
+            chosen = chosen_width
         return _Verdict(
             running=predictions[index],
             chosen=predictions[chosen],
