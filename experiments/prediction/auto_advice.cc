@@ -184,6 +184,7 @@ absl::StatusOr<AutoAdvice> AdviseOnAuto(const PlannedJob& planned) {
   const MethodChoice choice = ChooseMethod(job, CandidatesOfAuto(job, size, steps));
   AutoAdvice advice;
   advice.chosen = choice.chosen;
+  advice.steps_to_send = job.model_mb * job.ms_per_mb / step_ms;
   for (const MethodPrediction& prediction : choice.predictions) {
     advice.candidates.push_back(AsAutoCandidate(prediction));
   }
@@ -191,20 +192,25 @@ absl::StatusOr<AutoAdvice> AdviseOnAuto(const PlannedJob& planned) {
 }
 
 std::string AutoAdviceText(const PlannedJob& planned, const AutoAdvice& advice) {
-  std::string text = absl::StrFormat("%-32s%10s\n", "method=\"auto\" in a script", "speed-up");
+  std::string text =
+      absl::StrFormat("%-32s%12s%10s\n", "method=\"auto\" in a script", "ms per step", "speed-up");
   for (const AutoCandidate& candidate : advice.candidates) {
     std::string label = candidate.method;
     if (candidate.interval) absl::StrAppend(&label, ", interval ", *candidate.interval);
-    absl::StrAppendFormat(&text, "%-32s%10.2f%s\n", label, candidate.speedup,
-                          candidate.is_extrapolated ? "   extrapolated" : "");
+    absl::StrAppendFormat(&text, "%-32s%12.1f%10.2f%s\n", label, candidate.step_ms,
+                          candidate.speedup, candidate.is_extrapolated ? "   extrapolated" : "");
   }
-  absl::StrAppend(&text, "\n", RowText("auto", AutoVerdict(advice), kTextColumn),
+  const std::string link =
+      absl::StrFormat("Sending the model takes as long as %.2f steps.", advice.steps_to_send);
+  absl::StrAppend(&text, "\n", RowText("link", link, kTextColumn),
+                  RowText("auto", AutoVerdict(advice), kTextColumn),
                   RowText("", AutoAssumptions(planned, advice), kTextColumn));
   return text;
 }
 
 std::string AutoAdviceJson(const AutoAdvice& advice) {
   Json json = AutoCandidateJson(advice.candidates[advice.chosen]);
+  json["steps_to_send"] = advice.steps_to_send;
   for (const AutoCandidate& candidate : advice.candidates) {
     json["candidates"].push_back(AutoCandidateJson(candidate));
   }

@@ -37,6 +37,7 @@ struct AutoCandidate {
 struct AutoAdvice {
   std::vector<AutoCandidate> candidates;  // exact all-reduce first
   int chosen = 0;
+  double steps_to_send = 0;  // the model, at the rate that an all-reduce reaches
 };
 
 // Fails if this program lacks the recipe's algorithm or compressor, or if a step takes no time.
@@ -45,8 +46,8 @@ absl::StatusOr<AutoAdvice> AdviseOnAuto(const PlannedJob& planned);
 // Returns the advice for people, in lines of at most 80 columns.
 std::string AutoAdviceText(const PlannedJob& planned, const AutoAdvice& advice);
 
-// {"method":..,"interval":..,"step_ms":..,"speedup":..,"extrapolated":..,"candidates":[..]}, in
-// which each candidate has the first five keys.
+// {"method":..,"interval":..,"step_ms":..,"speedup":..,"extrapolated":..,"steps_to_send":..,
+// "candidates":[..]}, in which each candidate has the first five keys.
 std::string AutoAdviceJson(const AutoAdvice& advice);
 
 }  // namespace starling

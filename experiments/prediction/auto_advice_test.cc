@@ -95,6 +95,11 @@ TEST(AutoAdvice, FollowsTheLink) {
   EXPECT_GT(ChosenFor(MachinesAt(4, 4, 0.02)).interval, ChosenFor(MachinesAt(4, 4, 0.2)).interval);
 }
 
+TEST(AutoAdvice, SaysInHowManyStepsTheLinkSendsTheModel) {
+  EXPECT_NEAR(AdviceFor(MachinesAt(2, 1, 8)).steps_to_send, 400.0 / 200, 1e-9);
+  EXPECT_THAT(TextFor(MachinesAt(4, 2, 32)), HasSubstr("takes as long as 0.50 steps"));
+}
+
 TEST(AutoAdvice, StaysExactOnOneMachine) {
   PlannedJob planned = MachinesAt(1, 8, 1);
   planned.cluster.set_node_gbps(0.1);

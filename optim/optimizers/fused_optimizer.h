@@ -50,6 +50,19 @@ class FusedOptimizer : public Optimizer {
   // Shows each state under its name, in x's type, and the number of steps begun as "step" (I64).
   absl::Status VisitState(StateVisitor* visitor) final;
 
+  // These three are for a caller that keeps the state and counts the steps, as a torch optimizer
+  // does. They need no Start. RuleNumbers is for an optimizer that needs_no_kernels.
+  void BeginStepNumber(int64_t step) {
+    step_ = step - 1;
+    BeginStep();
+  }
+  void UpdateWithState(const ops::FusedPass& pass, double lr, double weight_decay) {
+    RunPass(pass, lr, weight_decay);
+  }
+  std::vector<double> RuleNumbers(double lr, double weight_decay) const {
+    return RuleOf(lr, weight_decay).value_or(NamedRule{}).numbers;
+  }
+
  protected:
   struct Settings {
     double lr = 0;

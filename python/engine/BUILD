@@ -53,6 +53,7 @@ cc_library(
         "//python/loop:all_reduce_bindings",
         "//python/loop:bindings",
         "//python/loop:member_bindings",
+        "//python/loop:optimizer_bindings",
         "//python/loop:signal_bindings",
         "//python/parts",
     ],

@@ -32,6 +32,7 @@ starling_library(
         ":optimizer_choice",
         "//comm:backend_facts",
         "//core:buffer",
+        "//core:registry",
         "//core:status",
         "//core/config:problem",
         "//core/config:resolve",
@@ -48,6 +49,7 @@ starling_library(
         "//experiments/plan/migration:removed_fields",
         "//experiments/plan/migration:upgrade",
         "//experiments/recipes",
+        "//topology",
     ],
 )
 
@@ -220,6 +222,24 @@ starling_library(
         "//core/random",
         "//python/engine:bindings",
         "//third_party/protobuf",
+        "//third_party/pybind11",
+    ],
+    alwayslink = True,
+)
+
+starling_library(
+    name = "optimizer_bindings",
+    hdrs = [],
+    target_compatible_with = PYTHON_ONLY,
+    deps = [
+        ":python_calls",
+        "//core:layout",
+        "//core:registry",
+        "//core/config:text",
+        "//core/ops:host_threads",
+        "//experiments/plan:experiment_cc_proto",
+        "//optim/optimizers:fused_optimizer",
+        "//python/engine:bindings",
         "//third_party/pybind11",
     ],
     alwayslink = True,

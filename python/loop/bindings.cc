@@ -257,6 +257,7 @@ STARLING_BINDINGS(module) {
       .def("check_same_method", [](const LoopPlan& plan, const std::string& saved) {
         std::set<std::string> ignored;
         if (plan.replicated) ignored.insert("mixing.precision");
+        if (plan.topology_follows_nodes) ignored.insert("topology.name");
         if (plan.has_overlap_control) {
           ignored = {"mixing.every_steps", "mixing.memory", "algorithm.config.delay"};
         }

@@ -185,6 +185,7 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
   const Experiment& config = method.config;
   plan->notes = method.notes;
   plan->replaced_optimizer = method.replaced_optimizer;
+  plan->topology_follows_nodes = method.topology_follows_nodes;
   plan->has_inner = request.method.has_inner;
   plan->inner_is_sgd = plan->has_inner ? request.inner_is_sgd : UsesSgd(config);
   plan->on_gpu = request.method.on_gpu;

@@ -55,8 +55,9 @@ struct LoopPlan : MixingPlan {
   std::vector<double> lrs;    // by group, at the start
   int reference = 0;          // the group whose learning rate the algorithm is told
   bool has_inner = false;
-  std::string replaced_optimizer;  // as in LoopMethod
-  bool inner_is_sgd = false;       // of the torch optimizer, or else of the config's
+  std::string replaced_optimizer;       // as in LoopMethod
+  bool inner_is_sgd = false;            // of the torch optimizer, or else of the config's
+  bool topology_follows_nodes = false;  // as in LoopMethod
   bool on_gpu = false;
   bool may_send_x = false;
   bool offload = false;

@@ -14,6 +14,7 @@
 #include "core/config/text_builder.h"
 #include "core/config/text_tree.h"
 #include "core/files/file_io.h"
+#include "core/registry.h"
 #include "core/status.h"
 #include "experiments/plan/assignments.h"
 #include "experiments/plan/check_experiment.h"
@@ -25,6 +26,7 @@
 #include "experiments/recipes/recipes.h"
 #include "python/loop/flat_fields.h"
 #include "python/loop/optimizer_choice.h"
+#include "topology/topology.h"
 
 namespace starling {
 namespace {
@@ -180,6 +182,31 @@ bool IsOptimizerOfRecipe(const MethodRequest& request) {
          std::none_of(request.set.begin(), request.set.end(), names_optimizer);
 }
 
+// The alternating exponential ring needs 2, 4, 8, ... nodes. Unless the script has asked for it or
+// for its nodes, a recipe takes another topology elsewhere.
+void FitTopologyToNodes(const MethodRequest& request, LoopMethod* method) {
+  Experiment& config = method->config;
+  const auto is_about_it = [](const std::string& assignment) {
+    return absl::StartsWith(assignment, "topology") ||
+           absl::StartsWith(assignment, "workers_per_node");
+  };
+  method->topology_follows_nodes =
+      config.topology().name() == "alternating_exp_ring" && !method->members && !request.text &&
+      IsRecipe(request.file_or_recipe) &&
+      std::none_of(request.set.begin(), request.set.end(), is_about_it);
+  const Topology::Context nodes{config.workers(), config.workers_per_node()};
+  if (!method->topology_follows_nodes ||
+      Registry<Topology>::Global().Create(config.topology(), nodes).ok()) {
+    return;
+  }
+  // Workers that share a network card would all send through it in a sparse graph.
+  config.clear_topology();
+  config.mutable_topology()->set_name(nodes.workers_per_node > 1 ? "complete" : "base_graph");
+  method->notes.push_back(absl::StrCat(
+      request.file_or_recipe, " takes the topology \"", config.topology().name(),
+      "\", because the alternating exponential ring needs 2, 4, 8, ... nodes of equal size"));
+}
+
 // Returns the settings that need more control over the loop than an optimizer has.
 std::vector<Problem> Unsupported(const Experiment& config, const MethodRequest& request) {
   std::vector<Problem> problems;
@@ -313,6 +340,7 @@ absl::StatusOr<LoopMethod> ReadMethod(const MethodRequest& request) {
   if (!config.has_workers_per_node()) {
     config.set_workers_per_node(method.members ? 1 : request.workers_per_node);
   }
+  FitTopologyToNodes(request, &method);
   if (!config.mixing().has_timeout_seconds()) {
     config.mutable_mixing()->set_timeout_seconds(
         std::max(kTimeoutSeconds, request.script_timeout_seconds));
@@ -368,6 +396,10 @@ absl::Status CheckSameMethod(absl::string_view saved, const Experiment& config,
   std::vector<std::string> changes;
   for (const ConfigDifference& change :
        Differences(WhatStateDependsOn(before), WhatStateDependsOn(config))) {
+    if (change.path == "algorithm.name") {  // The other differences follow from it.
+      changes = {change.text()};
+      break;
+    }
     // The parameter groups hold the learning rates, and a part's source file may have moved.
     if (change.path == "optimizer.config.lr" || absl::EndsWith(change.path, ".file")) continue;
     if (change.path == "algorithm.config.reject_above") continue;

@@ -49,6 +49,7 @@ struct LoopMethod {
   std::vector<std::string> notes;
   std::string replaced_optimizer;  // of a recipe or a file, if a torch optimizer takes its place
   std::optional<MemberSettings> members;  // at a site, and in a replay
+  bool topology_follows_nodes = false;    // A resume on other nodes may thus have another.
 
   // train.sync_seconds. The config lacks it, because the steps that mix stay those of every_steps,
   // and a worker whose time is up skips ahead to the next one

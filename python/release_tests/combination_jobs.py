@@ -29,9 +29,10 @@ _ROWS: Any = [{"labels": example} for example in _EXAMPLES]
 
 
 class _Module(lightning.LightningModule):
-    def __init__(self) -> None:
+    def __init__(self, optimizer_class: type = torch.optim.SGD) -> None:
         super().__init__()
         self.net = net(dtype=torch.float32)
+        self._optimizer_class = optimizer_class
 
     def forward(self, labels: torch.Tensor) -> dict[str, torch.Tensor]:
         return {"loss": (self.net(labels[:, :5]) - labels[:, 5:]).square().mean()}
@@ -40,7 +41,8 @@ class _Module(lightning.LightningModule):
         return self(**batch)
 
     def configure_optimizers(self) -> torch.optim.Optimizer:
-        return torch.optim.SGD(self.parameters(), 0.02)
+        optimizer: torch.optim.Optimizer = self._optimizer_class(self.parameters(), 0.02)
+        return optimizer
 
 
 def _loop(wrapper: Any, model: Any, optimizer: Any, backward: Callable[[Any], Any]) -> None:
@@ -94,6 +96,8 @@ def _in_trainer(module: _Module, options: dict[str, Any]) -> None:
         dataloader_pin_memory=False,
         disable_tqdm=True,
     )
+    if isinstance(optimizer := module.configure_optimizers(), starling.AccumAdamW):
+        options["optimizer_cls_and_kwargs"] = type(optimizer), {"lr": optimizer.defaults["lr"]}
     trainer = starling.hf.Trainer(module, arguments, None, _ROWS, **options)
     trainer.remove_callback(transformers.PrinterCallback)
     trainer.train()
@@ -127,7 +131,8 @@ class Job:
         """Returns the trained model. FSDP2 shards it over `shards`, and Starling gets `options`."""
         as_under_torchrun()
         os.environ["LOCAL_RANK"] = str(dist.get_rank())
-        module = _Module()
+        is_of_paper = str(self.method).endswith("gossip_accum_adam")
+        module = _Module(starling.AccumAdamW) if is_of_paper else _Module()
         if shards is not None:
             fully_shard(module, mesh=shards)
         _APIS[self.api](module, {"method": self.method, "set": self.settings, **options})

@@ -38,9 +38,7 @@ def pretend_waits(waiting_steps: float, node_time_share: float = 0, codec_steps:
         bits = stages.current.bits or (16 if stages.current.method is Method.BFLOAT16 else 32)
         wait_ms = waiting_steps * STEP_MS * max(bits / 32, node_time_share)
         work_ms = codec_steps * STEP_MS if stages.current.bits else 0
-        made_up = StepTimes(
-            period_ms=STEP_MS + wait_ms + work_ms, wait_ms=wait_ms, work_ms=work_ms
-        )
+        made_up = StepTimes(period_ms=STEP_MS + wait_ms + work_ms, wait_ms=wait_ms, work_ms=work_ms)
         return [
             made_up._replace(number=one.number, reductions=one.reductions)
             for one in _gather_times(stages)

@@ -34,6 +34,8 @@ WITH_OWN_RULE = {"d2", "qg_dsgdm", "slowmo"}
 def trained(model, api, name, inner=True, **options):
     """Returns the own and the average model, after a resume in mid-run."""
     optimizer = torch.optim.SGD(model.parameters(), 0.02, 0.5) if inner else None
+    if name == "gossip_accum_adam":
+        optimizer = starling.AccumAdamW(model.parameters(), 0.02, window=3)
     options["set"] = {
         **shortened(f"methods/{name}"),
         **({} if inner else {"optimizer.config.lr": 0.1}),
@@ -202,9 +204,7 @@ class ScriptsTest(unittest.TestCase):
         self.assertRegex(text, r"diloco with offload=True +16 +8\n")
         self.assertEqual([one["status"] for one in report["checks"].values()], 8 * ["ok"])
         others = {name[8:] for name, one in report["methods"].items() if one["status"] != "ok"}
-        self.assertEqual(
-            others, NOT_FOR_A_LOOP | {"cd_adam", "gossip_accum_adam"}
-        )  # with 2 workers
+        self.assertEqual(others, NOT_FOR_A_LOOP | {"cd_adam"})  # with 2 workers
 
 
 if __name__ == "__main__":

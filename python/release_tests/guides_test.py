@@ -19,7 +19,8 @@ from fake_times import pretend
 from guide_pages import DOCS, commands, fenced, patched, starling, with_fixed_choice
 
 GUIDES = (
-    "quickstart ddp_to_diloco auto_clusters across_sites two_labs frameworks paper_experiments"
+    "quickstart ddp_to_diloco auto_clusters across_sites two_labs frameworks paper "
+    "paper_experiments"
 ).split()
 
 
@@ -180,9 +181,8 @@ class GuidesTest(unittest.TestCase):
     def test_gossip_with_accum_adam(self):
         starling("examples", ".")
         script = patched(pathlib.Path("train.py").read_text(), "-STEPS = 320\n+STEPS = 32")
-        (accum_adam,) = fenced("auto_clusters.md", "diff")
+        (accum_adam,) = fenced("paper.md", "diff")
         script = patched(script, accum_adam)
-        script = script.replace("params=groups", 'params=groups, set={"workers_per_node": 2}')
         self.assertLess(numbers(torchrun(script, 4))[-1], 5)  # Guessing has ln 256 = 5.5.
 
     def test_across_sites(self):

@@ -87,7 +87,7 @@ class MessagesTest(unittest.TestCase):
             pass
 
         for method, kind, words in [
-            ("gossip_accum_adam", torch.optim.Adam, 'optimizer "accum_adam"'),
+            ("gossip_accum_adam", starling.AccumAdamW, None),
             ("muloco", torch.optim.Adam, "starling.Optimizer"),
             ("muloco", Muon, None),
             ("d_adam", torch.optim.SGD, None),

@@ -9,6 +9,7 @@ from starling._stored import _moved
 # Public names and their modules, which are imported on first use because torch and pandas take
 # seconds. Type checkers read __init__.pyi.
 _MODULES: dict[str, str] = {
+    "AccumAdamW": "_model._accum_adamw",
     "Algorithm": "_plugins._parts",
     "Arms": "results",
     "Compressor": "_plugins._parts",

@@ -12,6 +12,7 @@ from starling._experiments._check import check as check
 from starling._frameworks.sites._sampler import Sampler as Sampler
 from starling._loop._data_parallel import DataParallel as DataParallel
 from starling._loop._optimizer import Optimizer as Optimizer
+from starling._model._accum_adamw import AccumAdamW as AccumAdamW
 from starling._plugins._parts import Algorithm as Algorithm
 from starling._plugins._parts import Compressor as Compressor
 from starling._plugins._parts import Partition as Partition

@@ -25,6 +25,7 @@ from starling._frameworks.sites._site import Site
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle, declare_timeout, unwrapped_optimizer
 from starling._loop._optimizer import Optimizer
+from starling._method.plan._options import full_name
 from starling._method.plan._stages import QUANTIZED
 
 if TYPE_CHECKING:
@@ -260,6 +261,7 @@ class Trainer(transformers.Trainer):
         self._configure_method(method, starling_options)
 
     def _configure_method(self, method: _config.Config, options: dict[str, Any]) -> None:
+        method = full_name(method)
         self._method = method
         self._options = options
         self._edit_guard = EditGuard("on_evaluate or on_save", instead="on_step_end")

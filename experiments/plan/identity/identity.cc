@@ -3,6 +3,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "core/config/paths.h"
 #include "core/status.h"
 #include "experiments/plan/bucket_size.h"
@@ -72,6 +73,7 @@ class Collector final : public MessageDifferencer::Reporter {
     std::string text;
     google::protobuf::TextFormat::Printer printer;
     printer.SetSingleLineMode(true);
+    printer.SetExpandAny(true);
     printer.PrintFieldValueToString(message, field.field, field.field->is_repeated() ? index : -1,
                                     &text);
     const bool is_message = field.field->cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE;
@@ -85,6 +87,14 @@ class Collector final : public MessageDifferencer::Reporter {
       absl::StrAppend(&at, at.empty() ? "" : ".", step.field->name());
       if (!step.field->is_repeated()) continue;
       absl::StrAppend(&at, "[", step.index < 0 ? step.new_index : step.index, "]");
+    }
+    // The configs of two plug-ins have nothing in common, and would be printed as bytes.
+    if (!found.empty()) {
+      absl::string_view plugin = found.back().path;
+      if (absl::ConsumeSuffix(&plugin, ".name") &&
+          absl::StartsWith(at, absl::StrCat(plugin, ".config"))) {
+        return;
+      }
     }
     found.push_back({at, before, now});
   }

@@ -80,5 +80,16 @@ TEST(IdentityTest, DifferencesAreTold) {
                                  "train was absent and is { max_steps: 3 } now"));
 }
 
+TEST(IdentityTest, TheConfigsOfDifferentPluginsAreNotTold) {
+  Experiment before, now;
+  before.mutable_topology()->set_name("one");
+  before.mutable_topology()->mutable_config()->PackFrom(Train());
+  now.mutable_topology()->set_name("other");
+  now.mutable_topology()->mutable_config()->PackFrom(Mixing());
+  const std::vector<ConfigDifference> differences = Differences(before, now);
+  ASSERT_EQ(differences.size(), 1);
+  EXPECT_EQ(differences[0].path, "topology.name");
+}
+
 }  // namespace
 }  // namespace starling

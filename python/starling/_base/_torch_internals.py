@@ -63,6 +63,7 @@ _NEEDS = [
     ("torch:Tensor", "_post_accumulate_grad_hooks", _FAILS),
     ("torch:_C", "_current_autograd_node", "reentrant checkpointing reduces gradients too early"),
     ("torch:", "_foreach_add_ _foreach_div_ _foreach_mul_ _foreach_sub_ _foreach_zero_", _FAILS),
+    ("torch:", "_foreach_addcdiv_ _foreach_addcmul_ _foreach_mul _foreach_sqrt_", _FAILS),
     ("torch:_C", "_storage_Use_Count", "the weights may be held twice"),
     ("torch._dynamo:OptimizedModule.__init__", "_orig_mod", "compiled models cannot resume"),
     ("torch.amp:GradScaler.step", "_step_supports_amp_scaling", "an overflow stops the training"),
@@ -761,9 +762,9 @@ def edit_save_plans(
         setattr(module, _JOIN_PLANS, lambda all_plans, *a, **k: join(edit_all(all_plans), *a, **k))
 
 
-def for_each(operation: str, *operands: list[Any]) -> None:
-    """Applies an in-place operation to lists of tensors, on a GPU in few launches."""
-    getattr(torch, f"_foreach_{operation}")(*operands)
+def for_each(operation: str, *operands: Any, **factors: float) -> Any:
+    """Applies an operation to lists of tensors, on a GPU in few launches."""
+    return getattr(torch, f"_foreach_{operation}")(*operands, **factors)
 
 
 def norms(tensors: list[torch.Tensor], dtype: torch.dtype) -> list[torch.Tensor]:

@@ -21,7 +21,7 @@ from starling._loop._training_mixin import TrainingMixin
 from starling._loop._trainings import Trainings
 from starling._method.engine._session import Session
 from starling._method.plan._auto_request import begins_as_ddp
-from starling._method.plan._options import Options
+from starling._method.plan._options import Options, full_name
 from starling._method.plan._worker_group import group_of
 from starling._model._hooks import not_compiled, not_compiled_itself
 from starling._model._parameters import Groups, is_sharded
@@ -123,7 +123,7 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
         if group is not None and has_replicas and not isinstance(module, DistributedDataParallel):
             in_group = _ddp_arguments.process_group_of(group)
         training_options = Options(
-            method,
+            full_name(method),
             set,
             group,
             mixing_group,

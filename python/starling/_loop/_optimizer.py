@@ -21,7 +21,7 @@ from starling._loop._training_mixin import TrainingMixin
 from starling._loop._trainings import Trainings
 from starling._method.engine._session import Session
 from starling._method.plan._auto_request import begins_as_ddp
-from starling._method.plan._options import Options
+from starling._method.plan._options import Options, full_name
 from starling._method.plan._worker_group import group_of
 from starling._model import _optimizer_patch
 from starling._model._hooks import not_compiled
@@ -120,7 +120,7 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         find_unused_parameters: bool = False,
     ) -> None:
         options = Options(
-            method,
+            full_name(method),
             set,
             group_of(model, group, site),
             site=site,

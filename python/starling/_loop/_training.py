@@ -70,7 +70,7 @@ def _check_site_is_free(site: str | os.PathLike[str]) -> None:
             )
 
 
-def _warn_of_replaced_optimizer(session: Session) -> None:
+def _check_replaced_optimizer(session: Session) -> None:
     name = session.facts.replaced_optimizer
     if session.optimizer is None:
         return
@@ -78,7 +78,17 @@ def _warn_of_replaced_optimizer(session: Session) -> None:
     earlier = [one.session for one in _open if one.session.model is session.model]
     if any(one.optimizer is not None for one in earlier):
         return
-    if not any(stands_in_for(one, name) for one in optimizers_in(session.optimizer)):
+    if any(stands_in_for(one, name) for one in optimizers_in(session.optimizer)):
+        return
+    if name.startswith("accum_adam"):
+        raise ConfigError(
+            f"this method is gossip with AccumAdam, but the script's optimizer is "
+            f"{type(session.optimizer).__name__}. Write optimizer = "
+            "starling.AccumAdamW(model.parameters(), lr=...), or give a Trainer "
+            'optimizer_cls_and_kwargs=(starling.AccumAdamW, {"lr": ...}). To keep the optimizer, '
+            'pass method={"algorithm": "gossip", "topology": "alternating_exp_ring"}'
+        )
+    if session.mesh.is_first:
         _warnings.warn(
             f'this method is made for the optimizer "{name}", but the script\'s own optimizer '
             f"takes its place. To run {name}, pass the model and the method to "
@@ -102,6 +112,8 @@ class Training:
     """
 
     def __init__(self, session: Session, stages: Stages | None = None) -> None:
+        with session.abort_on_error():
+            _check_replaced_optimizer(session)
         self.session = session
         self.is_running = False
         self.step_source = StepSource.UNKNOWN
@@ -123,8 +135,6 @@ class Training:
         self._before_step: list[Callable[[], None]] = []
         self._before_average: list[Callable[[], None]] = []
         self._unsynced_check = _checks.UnsyncedParameterCheck(session.model, synchronized)
-        if session.mesh.is_first:
-            _warn_of_replaced_optimizer(session)
         self.is_open = True
         _open[self] = None
 

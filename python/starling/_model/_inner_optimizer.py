@@ -10,6 +10,7 @@ from starling._base._errors import ConfigError
 from starling._base._torch_internals import collectives, has_step_hooks
 from starling._base.gpu import _device
 from starling._model import _optimizer_kinds, _optimizer_patch
+from starling._model._accum_adamw import AccumAdamW
 from starling._model._optimizer_set import OptimizerSet
 from starling._model._parameters import Groups, Parameters, local
 
@@ -57,8 +58,9 @@ class InnerOptimizer:
             )
         self._optimizer = optimizer
         self._parameters = parameters
-        self._is_builtin = type(optimizer).__module__.startswith("torch.optim")
-        # torch's own optimizers treat each tensor by itself, so one bucket can be updated while the
+        kind = type(optimizer)
+        self._is_builtin = kind is AccumAdamW or kind.__module__.startswith("torch.optim")
+        # These optimizers treat each tensor by itself, so one bucket can be updated while the
         # next is in flight. Others may count steps or sum over tensors, and get one call per step.
         self.takes_parts = self._is_builtin and not has_step_hooks(optimizer)
         self.by_bucket = self.takes_parts and not parameters.sharded

@@ -24,7 +24,7 @@ def is_sgd(optimizer: torch.optim.Optimizer) -> bool:
 def stands_in_for(optimizer: torch.optim.Optimizer, name: str) -> bool:
     """Whether a recipe with Starling's optimizer `name` keeps its point under this one."""
     class_names = " ".join(_class_names(optimizer)).lower()
-    return name in _USUAL_OPTIMIZERS or name.replace("_", "") in class_names
+    return name in _USUAL_OPTIMIZERS or name.replace("_", "").removesuffix("w") in class_names
 
 
 def name_implies_decoupled_decay(optimizer: torch.optim.Optimizer) -> bool:

@@ -27,7 +27,7 @@ Methods = Sequence[str] | Mapping[str, _config.Config]
 
 ONE_OPTIMIZER = "profile() describes one optimizer that steps once in each iteration"
 
-_RECIPES = "allreduce gossip local_sgd diloco powersgd qsgd top_k_sgd"
+_RECIPES = "allreduce gossip gossip_accum_adam local_sgd diloco powersgd qsgd top_k_sgd"
 _DEFAULT_METHODS: dict[str, _config.Config] = {
     **{f"methods/{name}": f"methods/{name}" for name in _RECIPES.split()},
     "allreduce in BF16": {"algorithm": "allreduce", "mixing": {"precision": "BF16"}},

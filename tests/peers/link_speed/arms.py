@@ -2,7 +2,7 @@
 
 import itertools
 from collections.abc import Callable
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import starling
 import torch
@@ -27,13 +27,7 @@ _POWERSGD = {
 # Its one bucket travels during the whole next step. With two workers all its graphs are complete.
 _DECENT_DP = {"topology": "complete"}
 # docs/choosing.md gives the window and beta1 for two workers. The rest is as in the task's AdamW.
-_GOSSIP = {
-    "optimizer.name": "accum_adamw",
-    "optimizer.config.window": 2,
-    "optimizer.config.beta1": 0.82,
-    "optimizer.config.beta2": 0.99,
-    "optimizer.config.weight_decay": 0.1,
-}
+_ACCUM_ADAMW: dict[str, Any] = {"window": 2, "betas": (0.82, 0.99), "weight_decay": 0.1}
 
 
 def _train_alone(worker: Worker) -> None:
@@ -116,13 +110,12 @@ def _train_decent_dp(worker: Worker) -> None:
 
 
 def _train_gossip(worker: Worker) -> None:
-    method = "methods/gossip_accum_adam"
-    worker.settings = {"method": method, "set": _GOSSIP}
-    overrides = {**_GOSSIP, "optimizer.config.lr": worker.run.lr}
-    optimizer = starling.Optimizer(worker.net, method, set=overrides)
-    worker.train(worker.net, optimizer)
-    optimizer.average()
-    worker.kept_open.append(optimizer)
+    method = "gossip_accum_adam"
+    worker.settings = {"method": method, "AccumAdamW": _ACCUM_ADAMW}
+    model = starling.DataParallel(worker.net, method=method)
+    worker.train(model, starling.AccumAdamW(model.parameters(), worker.run.lr, **_ACCUM_ADAMW))
+    model.average()
+    worker.kept_open.append(model)
 
 
 class Arm(NamedTuple):

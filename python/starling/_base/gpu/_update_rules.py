@@ -8,6 +8,8 @@ from collections.abc import Callable
 
 import torch
 
+from starling._base._torch_internals import for_each
+
 
 def _penalized(g: torch.Tensor, x: torch.Tensor, weight_decay: float) -> torch.Tensor:
     return g.add(x, alpha=weight_decay) if weight_decay else g
@@ -35,40 +37,43 @@ def _sign_sgd(numbers: list[float], x: torch.Tensor, g: torch.Tensor, *state: to
     x.add_(torch.where(g.isnan(), g, g.sign()), alpha=-lr)  # torch's sign would hide a NaN.
 
 
-def _update_moments(
-    numbers: list[float], g: torch.Tensor, m: torch.Tensor, v: torch.Tensor
-) -> None:
-    beta1, beta2 = numbers[:2]
-    m.lerp_(g, 1 - beta1)
-    v.mul_(beta2).addcmul_(g, g, value=1 - beta2)
-
-
 def _adam(
     numbers: list[float], x: torch.Tensor, g: torch.Tensor, m: torch.Tensor, v: torch.Tensor
 ) -> None:
-    eps, shrink, l2, step_size, root_second = numbers[2:]
+    beta1, beta2, eps, shrink, l2, step_size, root_second = numbers
     _shrink(x, shrink)
-    _update_moments(numbers, _penalized(g, x, l2), m, v)
+    g = _penalized(g, x, l2)
+    m.lerp_(g, 1 - beta1)
+    v.mul_(beta2).addcmul_(g, g, value=1 - beta2)
     x.addcdiv_(m, v.sqrt().add_(eps / root_second), value=-step_size / root_second)
 
 
-def _accum_adam(
-    numbers: list[float], x: torch.Tensor, g: torch.Tensor, *state: torch.Tensor
-) -> None:
+def accum_adam(numbers: list[float], *operands: list[torch.Tensor]) -> None:
+    """Takes a list of tensors in place of each tensor."""
     beta1, beta2, eps, shrink, l2, step_size, root_second, share, ends_window = numbers
-    mean, m, v = state
-    _shrink(x, shrink)
-    g = _penalized(g, x, l2)
-    mean.add_(g, alpha=share)
-    root = (v * beta2).addcmul_(g, g, value=1 - beta2).sqrt_().add_(eps / root_second)
-    x.addcdiv_(m.lerp(g, 1 - beta1), root, value=-step_size / root_second)
+    x, g, mean, m, v = operands
+    if shrink != 1:
+        for_each("mul_", x, shrink)
+    if l2:
+        g = [_penalized(one, weights, l2) for one, weights in zip(g, x, strict=True)]
+    for_each("add_", mean, g, alpha=share)
+    first = for_each("mul", m, beta1)
+    for_each("add_", first, g, alpha=1 - beta1)
+    root = for_each("mul", v, beta2)
+    for_each("addcmul_", root, g, g, value=1 - beta2)
+    for_each("sqrt_", root)
+    for_each("add_", root, eps / root_second)
+    for_each("addcdiv_", x, first, root, value=-step_size / root_second)
     if ends_window:
-        _update_moments(numbers, mean, m, v)
-        mean.zero_()
+        for_each("mul_", m, beta1)
+        for_each("add_", m, mean, alpha=1 - beta1)
+        for_each("mul_", v, beta2)
+        for_each("addcmul_", v, mean, mean, value=1 - beta2)
+        for_each("zero_", mean)
 
 
 RULES: dict[str, Callable[..., None]] = {
-    "accum_adam": _accum_adam,
+    "accum_adam": lambda numbers, *tensors: accum_adam(numbers, *([one] for one in tensors)),
     "adam": _adam,
     "sgd": _sgd,
     "sign_sgd": _sign_sgd,

@@ -4,12 +4,20 @@ import dataclasses
 import os
 from typing import TYPE_CHECKING
 
+from starling import _engine
 from starling._base import _config
 from starling._comm._terms import Agreement, FrameworkReport
 
 if TYPE_CHECKING:
     from torch.distributed import ProcessGroup
     from torch.distributed.device_mesh import DeviceMesh
+
+
+def full_name(method: _config.Config) -> _config.Config:
+    """Returns "methods/gossip" for "gossip", unless that is a file."""
+    if not isinstance(method, str) or os.path.isfile(method):
+        return method
+    return f"methods/{method}" if f"methods/{method}" in _engine.recipes() else method
 
 
 @dataclasses.dataclass(frozen=True)

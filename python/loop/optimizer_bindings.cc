@@ -1,0 +1,122 @@
+// Python bindings of a fused optimizer's rule, for a torch optimizer that keeps the state itself
+// (starling/_model/_accum_adamw.py).
+#include <pybind11/stl.h>
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "core/config/text.h"
+#include "core/layout.h"
+#include "core/ops/host_threads.h"
+#include "core/registry.h"
+#include "experiments/plan/experiment.pb.h"
+#include "optim/optimizers/fused_optimizer.h"
+#include "python/engine/bindings.h"
+#include "python/loop/python_calls.h"
+
+namespace starling {
+namespace {
+
+namespace py = pybind11;
+
+// The number of elements, and the addresses of x, the gradient and the states.
+using HostTensor = std::pair<int64_t, std::vector<uintptr_t>>;
+
+// A step's number, from 1 on, with its learning rate and its weight decay.
+struct StepSettings {
+  int64_t step;
+  double lr;
+  double weight_decay;
+};
+
+class ScriptRule {
+ public:
+  // `text` is a config with only the field `optimizer`.
+  explicit ScriptRule(const std::string& text) {
+    Experiment config;
+    RaiseIfError(ParseText(text, "the optimizer", &config));
+    const PluginRef& ref = config.optimizer();
+    optimizer_ = ValueOrRaise(Registry<Optimizer>::Global().Create(ref, {}));
+    fused_ = dynamic_cast<FusedOptimizer*>(optimizer_.get());
+    if (fused_ == nullptr || !fused_->needs_no_kernels()) {
+      throw py::type_error(ref.name() + " has no elementwise rule");
+    }
+  }
+
+  std::vector<double> Numbers(const StepSettings& settings) {
+    fused_->BeginStepNumber(settings.step);
+    return fused_->RuleNumbers(settings.lr, settings.weight_decay);
+  }
+
+  // It keeps the GIL, because optimizers in other threads may share this object.
+  void RunOnHost(const StepSettings& settings, const std::vector<HostTensor>& tensors,
+                 bool is_float64, int threads) {
+    fused_->BeginStepNumber(settings.step);
+    const DType type = is_float64 ? DType::kF64 : DType::kF32;
+    int64_t elements = 0;
+    for (const HostTensor& tensor : tensors) elements += tensor.first;
+    ops::SweepInParallel(threads, elements, [&](int64_t part) {
+      std::vector<Buffer> buffers;
+      for (const auto& [count, addresses] : tensors) {
+        buffers.clear();
+        for (const uintptr_t address : addresses) {
+          buffers.push_back({MemoryAt(address), count, type, Place::kHost});
+        }
+        const int64_t blocks = count / kTensorPadding;
+        const int64_t begin = blocks * part / threads * kTensorPadding;
+        const int64_t end = blocks * (part + 1) / threads * kTensorPadding;
+        Run(settings, buffers, {begin, end - begin});
+        if (part == threads - 1 && end < count) RunOnTail(settings, buffers, {end, count - end});
+      }
+    });
+  }
+
+ private:
+  void Run(const StepSettings& settings, absl::Span<const Buffer> buffers, Range range) const {
+    const ops::FusedPass pass{buffers[0], buffers[1], {}, {}, buffers.subspan(2), range};
+    fused_->UpdateWithState(pass, settings.lr, settings.weight_decay);
+  }
+
+  // A pass takes whole blocks, and torch's tensors have no padding.
+  void RunOnTail(const StepSettings& settings, absl::Span<const Buffer> buffers, Range tail) const {
+    std::vector<std::array<double, kTensorPadding>> memory(buffers.size());
+    std::vector<Buffer> padded;
+    padded.reserve(buffers.size());
+    const size_t bytes = tail.count * SizeOf(buffers[0].type);
+    for (size_t i = 0; i < buffers.size(); ++i) {
+      std::memcpy(memory[i].data(), buffers[i].Slice(tail.offset, tail.count).data, bytes);
+      padded.push_back({memory[i].data(), kTensorPadding, buffers[i].type, Place::kHost});
+    }
+    Run(settings, padded, {0, kTensorPadding});
+    for (size_t i = 0; i < buffers.size(); ++i) {
+      if (i == 1) continue;  // The gradient has not changed.
+      std::memcpy(buffers[i].Slice(tail.offset, tail.count).data, memory[i].data(), bytes);
+    }
+  }
+
+  std::unique_ptr<Optimizer> optimizer_;
+  FusedOptimizer* fused_ = nullptr;  // the same object
+};
+
+}  // namespace
+
+STARLING_BINDINGS(module) {
+  py::class_<ScriptRule>(module, "OptimizerRule")
+      .def(py::init<const std::string&>())
+      .def("numbers",
+           [](ScriptRule& rule, int64_t step, double lr, double weight_decay) {
+             return rule.Numbers({step, lr, weight_decay});
+           })
+      .def("run_on_host", [](ScriptRule& rule, int64_t step, double lr, double weight_decay,
+                             const std::vector<HostTensor>& tensors, bool is_float64, int threads) {
+        rule.RunOnHost({step, lr, weight_decay}, tensors, is_float64, threads);
+      });
+}
+
+}  // namespace starling

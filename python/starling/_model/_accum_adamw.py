@@ -1,0 +1,182 @@
+"""AccumAdam as a torch optimizer. optim/optimizers/accum_adam has the equations and the kernel."""
+
+import collections
+import functools
+from collections.abc import Callable, Iterable
+from typing import Any
+
+import torch
+
+from starling import _engine
+from starling._base import _config, _torch_internals
+from starling._base.gpu import _update_rules
+from starling._model._parameters import is_sharded, local
+
+_STATES = "accum_grad", "exp_avg", "exp_avg_sq"  # in the rule's order
+_UNSUPPORTED = "amsgrad", "capturable", "differentiable"
+
+_Operands = list[torch.Tensor]  # a parameter, its gradient and its states
+
+
+@functools.lru_cache(maxsize=16)
+def _rule(beta1: float, beta2: float, eps: float, window: int) -> _engine.OptimizerRule:
+    config = {"beta1": beta1, "beta2": beta2, "eps": eps, "window": window}
+    optimizer = {"name": "accum_adamw", "config": config}
+    return _engine.OptimizerRule(_config.text({"optimizer": optimizer}))
+
+
+def _rule_of(group: dict[str, Any]) -> _engine.OptimizerRule:
+    beta1, beta2 = group["betas"]
+    return _rule(float(beta1), float(beta2), group["eps"], group["window"])
+
+
+def _check(group: dict[str, Any]) -> None:
+    for name in _UNSUPPORTED:
+        if group.get(name):
+            raise ValueError(f"AccumAdamW does not support {name}=True")
+    for name in "lr", "eps", "weight_decay":
+        if not group[name] >= 0:
+            raise ValueError(f"{name} must be at least 0, not {group[name]}")
+    if len(group["betas"]) != 2 or not all(0 <= beta < 1 for beta in group["betas"]):
+        raise ValueError(f"betas must be two numbers from 0 to below 1, not {group['betas']}")
+    if type(group["window"]) is not int or group["window"] < 1:
+        raise ValueError(f"window must be a whole number of steps, not {group['window']!r}")
+
+
+def _fits_kernel(operands: _Operands) -> bool:
+    x = operands[0]
+    if not x.is_cpu or x.dtype not in (torch.float32, torch.float64):
+        return False
+    return all(
+        one.is_contiguous() and one.dtype == x.dtype and one.shape == x.shape and one.is_cpu
+        for one in operands
+    )
+
+
+def _take_over_from_adamw(state: dict[str, Any], group: dict[str, Any]) -> None:
+    """Its moments have had one update in each step, and ours are corrected for one in a window."""
+    steps = int(state["step"])
+    for name, beta in zip(("exp_avg", "exp_avg_sq"), group["betas"], strict=True):
+        if steps:
+            state[name] = state[name] * (1 - beta ** (steps // group["window"])) / (1 - beta**steps)
+    state["accum_grad"] = torch.zeros_like(state["exp_avg"])
+
+
+class AccumAdamW(torch.optim.Optimizer):
+    """AdamW whose moments take in the mean gradient of each `window` of steps.
+
+    It is the optimizer of `method="gossip_accum_adam"` (docs/paper.md). It has AdamW's arguments,
+    groups and names of state, and each loads the other's checkpoint. A window of 1 gives AdamW.
+
+    Args:
+        params: The parameters, or their groups.
+        lr: The learning rate.
+        betas: The decay of the two moments, which is applied once in each window.
+        eps: It is added to the root of the second moment.
+        weight_decay: It shrinks the weights, as in AdamW.
+        amsgrad: Must be False.
+        window: The number of steps. It should grow with the number of workers.
+        maximize: Follows the gradient upwards.
+        foreach: Has no effect.
+        capturable: Must be False.
+        differentiable: Must be False.
+        fused: Has no effect.
+    """
+
+    def __init__(
+        self,
+        params: Iterable[Any],
+        lr: float | torch.Tensor = 1e-3,
+        betas: tuple[float, float] = (0.9, 0.999),
+        eps: float = 1e-8,
+        weight_decay: float = 1e-2,
+        amsgrad: bool = False,
+        *,
+        window: int = 4,
+        maximize: bool = False,
+        foreach: bool | None = None,
+        capturable: bool = False,
+        differentiable: bool = False,
+        fused: bool | None = None,
+    ) -> None:
+        defaults = {
+            "lr": lr,
+            "betas": betas,
+            "eps": eps,
+            "weight_decay": weight_decay,
+            "amsgrad": amsgrad,
+            "window": window,
+            "maximize": maximize,
+            "capturable": capturable,
+            "differentiable": differentiable,
+        }
+        super().__init__(params, defaults)
+
+    def add_param_group(self, param_group: dict[str, Any]) -> None:
+        """Adds a group, as in torch."""
+        _check({**self.defaults, **param_group})
+        super().add_param_group(param_group)
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        defaults = state.get("defaults") or self.defaults
+        for group in state["param_groups"]:
+            group.setdefault("window", defaults["window"])
+            group.setdefault("maximize", False)
+            _check(group)
+        super().__setstate__(state)
+
+    def _state_of(self, parameter: torch.Tensor, group: dict[str, Any]) -> dict[str, Any]:
+        state: dict[str, Any] = self.state[parameter]
+        if not state:
+            state["step"] = torch.zeros((), dtype=torch.float32, device="cpu")
+            state.update({name: torch.zeros_like(parameter) for name in _STATES})
+        if not state["step"].is_cpu:  # Reading it would wait for the GPU in every step.
+            state["step"] = state["step"].cpu()
+        if "accum_grad" not in state:
+            _take_over_from_adamw(state, group)
+        return state
+
+    def _operands(self, parameter: torch.Tensor, group: dict[str, Any]) -> _Operands:
+        gradient = parameter.grad
+        assert gradient is not None
+        if gradient.is_sparse:
+            raise RuntimeError("AccumAdamW does not support sparse gradients")
+        state = self._state_of(parameter, group)
+        tensors = [parameter, -gradient if group["maximize"] else gradient]
+        tensors += [state[name] for name in _STATES]
+        if is_sharded(parameter):
+            tensors = [*map(local, tensors)]
+        return [*map(torch.view_as_real, tensors)] if parameter.is_complex() else tensors
+
+    def _update(self, group: dict[str, Any]) -> None:
+        parameters = [parameter for parameter in group["params"] if parameter.grad is not None]
+        if not parameters:
+            return
+        by_parameter = [self._operands(parameter, group) for parameter in parameters]
+        counters = [self.state[parameter]["step"] for parameter in parameters]
+        _torch_internals.for_each("add_", counters, 1)
+        batches = collections.defaultdict(list)
+        for operands, counter in zip(by_parameter, counters, strict=True):
+            x = operands[0]
+            batches[int(counter), x.device, x.dtype, _fits_kernel(operands)].append(operands)
+        rule = _rule_of(group)
+        for (step, _, dtype, fits_kernel), batch in batches.items():
+            settings = step, float(group["lr"]), float(group["weight_decay"])
+            if fits_kernel:
+                tensors = [(one[0].numel(), [*map(torch.Tensor.data_ptr, one)]) for one in batch]
+                threads = torch.get_num_threads()
+                rule.run_on_host(*settings, tensors, dtype == torch.float64, threads)
+            else:
+                columns = map(list, zip(*batch, strict=True))
+                _update_rules.accum_adam(rule.numbers(*settings), *columns)
+
+    @torch.no_grad()
+    def step(self, closure: Callable[[], Any] | None = None) -> Any:
+        """Updates the parameters that have a gradient, and returns what `closure` has returned."""
+        loss = None
+        if closure is not None:
+            with torch.enable_grad():
+                loss = closure()
+        for group in self.param_groups:
+            self._update(group)
+        return loss
