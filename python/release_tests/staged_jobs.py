@@ -59,7 +59,8 @@ def started(
 
 
 def flat_gradient(model: nn.Module) -> torch.Tensor:
-    return torch.cat([parameter.grad.flatten() for parameter in model.parameters()])
+    gradients = [parameter.grad for parameter in model.parameters()]
+    return torch.cat([one.flatten() for one in gradients if one is not None])
 
 
 def count_models(model: nn.Module) -> int:

@@ -1,6 +1,9 @@
 load("//core:plugin.bzl", "plugin_library")
 
-exports_files(["hadamard_gpu.cu"], visibility = ["//tests/gpu:__pkg__"])
+exports_files(
+    ["hadamard_gpu.cu"],
+    visibility = ["//tests/gpu:__pkg__"],
+)
 
 plugin_library(
     name = "hadamard",

@@ -169,7 +169,8 @@ def main() -> None:
         cells = []
         for bits in [_EXACT, *args.bits] if row.workers > 1 else [_EXACT]:
             loss = fmean(_test_loss(args.results, row, bits, seed) for seed in args.seeds)
-            cells.append(f"{row.baselines.speed_up(loss):7.2f}" if row.baselines else f"{loss:7.4f}")
+            baselines = row.baselines
+            cells.append(f"{baselines.speed_up(loss):7.2f}" if baselines else f"{loss:7.4f}")
         print(f"{row.name:24} {row.workers:7}", *cells, flush=True)
 
 
