@@ -9,7 +9,7 @@ import starling
 import torch
 import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
-from apis import APIS, told, wrap
+from apis import APIS, wrap
 from staged_jobs import on_nodes_of
 from torch import nn
 from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
@@ -143,7 +143,7 @@ class CheckpointTest(unittest.TestCase):
             return before - x.detach()
 
         (x,) = tensors(shapes=[(3,)])
-        adamw = torch.optim.AdamW([x], 0.1, eps=0, weight_decay=0)
+        adamw = torch.optim.AdamW([x], 0.1, eps=1e-30, weight_decay=0)
         for _ in range(40):
             move(adamw)
         ours = starling.AccumAdamW([x])
@@ -162,6 +162,9 @@ def started(api="DataParallel", **options):
 
 
 class MethodTest(unittest.TestCase):
+    def setUp(self):
+        warnings.simplefilter("ignore")
+
     @on(4)
     def test_it_is_the_method_that_the_engine_runs_with_its_own_optimizer(self):
         on_nodes_of(2)
@@ -171,24 +174,25 @@ class MethodTest(unittest.TestCase):
         own["optimizer.config.decay_all"] = True
         train(model, starling.Optimizer(model, PAPER, set=own), range(9))
         for api in APIS:
-            with told(None):
-                loop = started(api)
-                train(*loop[:2], range(9))
+            loop = started(api)
+            train(*loop[:2], range(9))
             assert_close(flat(loop.model), flat(model))
 
     @on(3)
     def test_the_topology_fits_the_nodes_unless_the_script_has_named_it(self):
         for per_node, topology in (3, "complete"), (1, "base_graph"):
             on_nodes_of(per_node)
-            with told(f'takes the topology "{topology}"'):
+            with warnings.catch_warnings(record=True) as caught:
+                warnings.simplefilter("always")
                 fitted = train(*started()[:2])
+            notes = [one for one in caught if f'the topology "{topology}"' in str(one.message)]
+            self.assertEqual(len(notes), dist.get_rank() == 0)
             assert_same(fitted, train(*started(set={"topology": topology})[:2]), 0)
             with self.assertRaisesRegex(starling.ConfigError, "needs 2, 4, 8"):
                 started(set={"topology": "alternating_exp_ring"})
 
     @on(2)
     def test_a_checkpoint_resumes_on_nodes_with_another_topology(self):
-        warnings.simplefilter("ignore")
         on_nodes_of(1)
         loop = started()
         train(*loop[:2], range(6))

@@ -13,6 +13,7 @@ from starling._base.gpu import _update_rules
 from starling._model._parameters import is_sharded, local
 
 _STATES = "accum_grad", "exp_avg", "exp_avg_sq"  # in the rule's order
+_LEAST_EPS = 1e-30  # as in accum_adam.proto
 _UNSUPPORTED = "amsgrad", "capturable", "differentiable"
 
 _Operands = list[torch.Tensor]  # a parameter, its gradient and its states
@@ -34,7 +35,9 @@ def _check(group: dict[str, Any]) -> None:
     for name in _UNSUPPORTED:
         if group.get(name):
             raise ValueError(f"AccumAdamW does not support {name}=True")
-    for name in "lr", "eps", "weight_decay":
+    if not group["eps"] >= _LEAST_EPS:
+        raise ValueError(f"eps must be at least {_LEAST_EPS}, not {group['eps']}")
+    for name in "lr", "weight_decay":
         if not group[name] >= 0:
             raise ValueError(f"{name} must be at least 0, not {group[name]}")
     if len(group["betas"]) != 2 or not all(0 <= beta < 1 for beta in group["betas"]):
