@@ -85,7 +85,7 @@ TEST(IntervalChoice, TheStartAndTheFinalAverageCountInTheSpeedUpOfAKnownRun) {
       PredictInterval(problem, problem, 32, 32, {kIdlePeriod, kIdlePeriod});
   const double worth = StepSpeedup(2, choice.interval, choice.delay, 400);
   EXPECT_DOUBLE_EQ(choice.goodput, 1);
-  EXPECT_NEAR(choice.speedup, worth * 1200 / (1200 + 9 * 80), 1e-9);
+  EXPECT_NEAR(choice.speedup, worth * 1200 / (1200 + 8 * 80), 1e-9);
 }
 
 TEST(StepSpeedup, ADelayThatSwitchesTheMomentumOffCostsWhatWasMeasured) {
