@@ -69,7 +69,7 @@ filegroup(
         "data_parallel.md",
         "frameworks.md",
         "local_sgd.md",
-        "paper.md",
+        "paper_method.md",
         "paper_experiments.md",
     ],
     visibility = ["//python/release_tests:__pkg__"],

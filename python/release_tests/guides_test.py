@@ -19,7 +19,7 @@ from fake_times import pretend
 from guide_pages import DOCS, commands, fenced, patched, starling, with_fixed_choice
 
 GUIDES = (
-    "quickstart ddp_to_diloco auto_clusters across_sites two_labs frameworks paper "
+    "quickstart ddp_to_diloco auto_clusters across_sites two_labs frameworks paper_method "
     "paper_experiments"
 ).split()
 
@@ -181,7 +181,7 @@ class GuidesTest(unittest.TestCase):
     def test_gossip_with_accum_adam(self):
         starling("examples", ".")
         script = patched(pathlib.Path("train.py").read_text(), "-STEPS = 320\n+STEPS = 32")
-        (accum_adam,) = fenced("paper.md", "diff")
+        (accum_adam,) = fenced("paper_method.md", "diff")
         script = patched(script, accum_adam)
         self.assertLess(numbers(torchrun(script, 4))[-1], 5)  # Guessing has ln 256 = 5.5.
 

@@ -39,7 +39,7 @@ LOOP_INTERFACE = [
 HANDLES = {"OuterStateHandle", "SiteHandle", "TrainingHandle"}
 MOST_MEMBERS_OF_HANDLE = 22
 # These private names are Python's own.
-NOT_OF_TORCH = {"_getframe", "_make"}
+NOT_OF_TORCH = {"_getframe", "_make", "_replace"}
 # These words in strings name a folder, a class in old pickles, and the ends of a column and a file.
 NOT_ATTRIBUTES = {"_native", "_BeforeForward", "_high", "_over_steps"}
 # The attributes that Starling adds to other objects begin with this.

@@ -96,7 +96,7 @@ STARLING_HOST_DEVICE T FactorToLevels(T squares, int bits) {
 template <typename T>
 STARLING_HOST_DEVICE T ScaleOf(T products, T first_entry, T factor, int bits) {
   const T mean_square = static_cast<T>(1 / (LevelDistance(bits) * LevelDistance(bits)));
-  return mean_square / ((products + kBlock / 2 * (first_entry * factor)) * factor);
+  return mean_square / ((products + T{kBlock} / 2 * (first_entry * factor)) * factor);
 }
 
 }  // namespace starling::hadamard

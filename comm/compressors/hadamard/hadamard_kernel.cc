@@ -284,15 +284,15 @@ HWY_INLINE void ScaleLevels(int bits, const uint8_t* codes, T scale, T* sum) {
 }
 
 template <typename T>
-struct Block {
+struct AlignedBlock {
   alignas(64) T values[kBlock];
 
   Buffer First(int64_t count) { return AsBuffer(absl::MakeSpan(values, count)); }
 };
 
 template <typename T>
-Block<T> SignsOf(const hadamard::SignBits& bits) {
-  Block<T> signs;
+AlignedBlock<T> SignsOf(const hadamard::SignBits& bits) {
+  AlignedBlock<T> signs;
   for (int i = 0; i < kBlock; ++i) signs.values[i] = bits.SignOf<T>(i);
   return signs;
 }
@@ -343,7 +343,7 @@ HWY_INLINE T EncodeBlock(int bits, const T* values, const T* signs, T* scratch, 
   }
   const T first_entry = values[0] * signs[0];
   const T factor = hadamard::FactorToLevels(squares, bits);
-  Block<T> rotated;
+  AlignedBlock<T> rotated;
   Rotate<T>([&](int i) STARLING_INLINE_LAMBDA { return V::Load(values + i) * V::Load(signs + i); },
             [&](int i, V x) STARLING_INLINE_LAMBDA { x.Store(rotated.values + i); });
   const T products = RoundBlock(bits, rotated.values, factor, codes);
@@ -353,8 +353,8 @@ HWY_INLINE T EncodeBlock(int bits, const T* values, const T* signs, T* scratch, 
 template <typename T>
 void EncodeAs(const hadamard::Format& format, Buffer values, uint8_t* message) {
   const int64_t block_bytes = hadamard::BlockBytes(format.bits, values.type);
-  const Block<T> signs = SignsOf<T>(format.signs);
-  Block<T> staged;
+  const AlignedBlock<T> signs = SignsOf<T>(format.signs);
+  AlignedBlock<T> staged;
   for (int64_t begin = 0; begin < values.count; begin += kBlock, message += block_bytes) {
     const int64_t count = std::min<int64_t>(kBlock, values.count - begin);
     const bool is_staged = count < kBlock || values.type != DTypeOf<T>::value;
@@ -375,9 +375,9 @@ bool DecodeAs(const hadamard::Format& format, absl::Span<const Source> messages,
               bool adds, Buffer out) {
   using V = Vector<T>;
   const int64_t block_bytes = hadamard::BlockBytes(format.bits, out.type);
-  const Block<T> signs = SignsOf<T>(format.signs);
-  Block<T> sum;
-  Block<T> staged = {};
+  const AlignedBlock<T> signs = SignsOf<T>(format.signs);
+  AlignedBlock<T> sum;
+  AlignedBlock<T> staged = {};
   for (int64_t begin = 0; begin < out.count; begin += kBlock, at += block_bytes) {
     for (const Source& message : messages) {
       const uint8_t* const from = static_cast<const uint8_t*>(message.values.data) + at;

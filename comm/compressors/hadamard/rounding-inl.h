@@ -1,6 +1,10 @@
 // The rounding of a rotated entry, for every vector unit and for the device. The including file
 // defines Clamp and Floor for its type V.
 #include "comm/compressors/hadamard/block.h"
+
+#ifndef HWY_TARGET_INCLUDE  // A linter reads this file by itself.
+#define HWY_TARGET_INCLUDE "comm/compressors/hadamard/rounding-inl.h"
+#endif
 #include "core/ops/rule-inl.h"
 
 // The guard is a toggle, because this is included once per vector unit.
