@@ -68,7 +68,7 @@ def _take_over_from_adamw(state: dict[str, Any], group: dict[str, Any]) -> None:
 class AccumAdamW(torch.optim.Optimizer):
     """AdamW whose moments take in the mean gradient of each `window` of steps.
 
-    It is the optimizer of `method="gossip_accum_adam"` (docs/paper_method.md). It has AdamW's arguments,
+    It is the optimizer of `"gossip_accum_adam"` (docs/paper_method.md). It has AdamW's arguments,
     groups and names of state, and each loads the other's checkpoint. A window of 1 gives AdamW.
 
     Args:
