@@ -40,6 +40,8 @@ def trained(model, api, name, inner=True, **options):
         **shortened(f"methods/{name}"),
         **({} if inner else {"optimizer.config.lr": 0.1}),
         "train.bucket_mb": 5e-4,
+        # This asks for the engine. DDP takes no CPU model here; gpu_stages_test.py has its hook.
+        **({"mixing.memory": 0} if name == "quantized_allreduce" else {}),
         **options.get("set", {}),
     }
     loop = wrap(api, model, optimizer, name, **options)
