@@ -30,10 +30,12 @@ def _slabs(facts: Facts) -> list[tuple[slice, _hadamard.Tensors]]:
 
 def average(x: torch.Tensor, anchor: torch.Tensor, facts: Facts, gather: GatherMessages) -> None:
     """Replaces x, laid out as in `facts`, by about the workers' mean. Their anchors are equal."""
+    # A GPU's scales differ by rounding, and the result must not depend on where x is.
+    on_host = HadamardCodec(_BITS, torch.device("cpu"))
     codec = HadamardCodec(_BITS, x.device)
     slabs = _slabs(facts)
     parts = [
-        codec.encode(tensors, x[part] - anchor[part].to(x.device), facts.seed).cpu()
+        on_host.encode(tensors, (x[part] - anchor[part].to(x.device)).cpu(), facts.seed)
         for part, tensors in slabs
     ]
     messages = gather(torch.cat(parts))
