@@ -103,7 +103,7 @@ class ProfileTest(unittest.TestCase):
             (gossip,) = (row for row in rows if row["method"] == "methods/gossip")
             self.assertEqual(gossip["step_ms"] > 0.99e6 * gossip["sent_mb"], is_counted)
         rows = json.loads(advise(own, "--link_gbps=1e-6", "--workers=4", "--json").stdout)
-        self.assertEqual(len(rows), 9)
+        self.assertEqual(len(rows), 10)
         self.assertTrue(all(row["method_ms"] > 0 for row in rows), rows)
         ms = {row["method"]: row["step_ms"] for row in rows}
         self.assertAlmostEqual(ms["methods/allreduce"] / ms["methods/local_sgd"], 16, delta=2)
