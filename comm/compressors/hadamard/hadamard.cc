@@ -21,6 +21,8 @@
 namespace starling {
 namespace {
 
+using built_in::HadamardConfig;
+
 // Calls `use` from the process's threads, with pieces of `tensors` and the number of each one's
 // first block.
 void SweepBlocks(absl::Span<const Range> tensors, Buffer values,
@@ -108,8 +110,8 @@ class Hadamard final : public Compressor, public BlockwiseCompressor, public Off
 };
 
 STARLING_REGISTER_PLUGIN(Compressor, Hadamard, HadamardConfig,
-                         PluginFacts{"hadamard", "quantization after a random Hadamard rotation",
-                                     "Vargaftik et al., ICML 2022"});
+                         Yielding({"hadamard", "quantization after a random Hadamard rotation",
+                                   "Vargaftik et al., ICML 2022"}));
 
 }  // namespace
 }  // namespace starling
