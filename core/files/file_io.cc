@@ -148,6 +148,9 @@ absl::StatusOr<std::string> ReadFile(const std::string& path) {
   const int file = open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (file < 0) return FileError(errno, "read", path);
   std::string contents;
+  if (struct stat facts; fstat(file, &facts) == 0 && S_ISREG(facts.st_mode)) {
+    contents.reserve(facts.st_size);
+  }
   char chunk[1 << 16];
   for (;;) {
     const ssize_t count = read(file, chunk, sizeof(chunk));

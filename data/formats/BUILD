@@ -7,13 +7,21 @@ starling_library(
     deps = ["//core:status", "//core/files:names", "//third_party/zlib"],
 )
 
+starling_test(name = "gzip_reader_test", deps = [":gzip_reader", "//core/files:file_io"])
+
 starling_library(name = "idx", deps = [":gzip_reader", "//core:status"])
 
 starling_test(name = "idx_test", deps = [":idx", "//core/random", "//data/testing:idx_testutil"])
 
 starling_library(
     name = "npy",
-    deps = [":numbers", "//core:status", "//core/files:file_io", "//third_party/zip"],
+    deps = [
+        ":numbers",
+        "//core:status",
+        "//core/files:file_io",
+        "//core/memory:fit",
+        "//third_party/zip",
+    ],
 )
 
 starling_test(

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <filesystem>
+#include <system_error>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -14,6 +16,32 @@
 #include "core/status.h"
 
 namespace starling {
+namespace {
+
+// Returns whether the file may hold more.
+absl::StatusOr<bool> AppendChunk(GzipReader* file, std::string* text) {
+  constexpr int64_t kChunkBytes = 1 << 16;
+  char chunk[kChunkBytes];
+  ASSIGN_OR_RETURN(const int64_t got, file->Read(reinterpret_cast<uint8_t*>(chunk), kChunkBytes));
+  text->append(chunk, got);
+  return got == kChunkBytes;
+}
+
+absl::Status CheckIsUnpacked(const std::string& path, absl::string_view text) {
+  // How packed files begin, and the programs that unpack them.
+  constexpr std::pair<const char*, const char*> kPackers[] = {{"BZh", "bunzip2"},
+                                                              {"\3757zXZ", "unxz"},
+                                                              {"PK\3\4", "unzip"},
+                                                              {"\x28\xb5\x2f\xfd", "unzstd"}};
+  for (const auto& [begin, program] : kPackers) {
+    if (!absl::StartsWith(text, begin)) continue;
+    return absl::InvalidArgumentError(
+        absl::StrCat(path, " is packed; `", program, " ", ShellWord(path), "` unpacks it"));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
 
 GzipReader::GzipReader(const std::string& path) : path_(path) {
   errno = 0;
@@ -73,29 +101,43 @@ absl::StatusOr<std::string> ReadUnpacked(const std::string& path) {
   GzipReader file(path);
   RETURN_IF_ERROR(file.OpenStatus());
   std::string text;
-  for (int64_t room = 1 << 20;; room *= 2) {
-    const auto have = static_cast<int64_t>(text.size());
-    text.resize(have + room);
-    ASSIGN_OR_RETURN(const int64_t got, file.Read(reinterpret_cast<uint8_t*>(&text[have]), room));
-    if (got == room) continue;
-    text.resize(have + got);
-    return text;
+  std::error_code error;
+  if (const auto size = std::filesystem::file_size(path, error); !error) text.reserve(size);
+  for (bool goes_on = true; goes_on;) {
+    ASSIGN_OR_RETURN(goes_on, AppendChunk(&file, &text));
   }
+  return text;
 }
 
 absl::StatusOr<std::string> ReadUnpackedText(const std::string& path) {
   ASSIGN_OR_RETURN(std::string text, ReadUnpacked(path));
-  // How packed files begin, and the programs that unpack them.
-  constexpr std::pair<const char*, const char*> kPackers[] = {{"BZh", "bunzip2"},
-                                                              {"\3757zXZ", "unxz"},
-                                                              {"PK\3\4", "unzip"},
-                                                              {"\x28\xb5\x2f\xfd", "unzstd"}};
-  for (const auto& [begin, program] : kPackers) {
-    if (!absl::StartsWith(text, begin)) continue;
-    return absl::InvalidArgumentError(
-        absl::StrCat(path, " is packed; `", program, " ", ShellWord(path), "` unpacks it"));
-  }
+  RETURN_IF_ERROR(CheckIsUnpacked(path, text));
   return text;
+}
+
+absl::Status ReadUnpackedLines(const std::string& path,
+                               absl::FunctionRef<absl::Status(absl::string_view)> take) {
+  GzipReader file(path);
+  RETURN_IF_ERROR(file.OpenStatus());
+  std::string text;
+  for (bool goes_on = true; goes_on;) {
+    const size_t searched = text.size();
+    const bool is_first = file.total() == 0;
+    ASSIGN_OR_RETURN(goes_on, AppendChunk(&file, &text));
+    if (is_first) RETURN_IF_ERROR(CheckIsUnpacked(path, text));
+    size_t whole = text.size();
+    if (goes_on) {
+      // The last byte is left out, as it may be the CR of a CR LF.
+      const auto fresh = absl::string_view(text).substr(searched, whole - searched - 1);
+      const size_t end = fresh.find_last_of("\r\n");
+      if (end == absl::string_view::npos) continue;
+      whole = searched + end + 1;
+      if (text[whole - 1] == '\r' && text[whole] == '\n') ++whole;
+    }
+    RETURN_IF_ERROR(take(absl::string_view(text).substr(0, whole)));
+    text.erase(0, whole);
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace starling

@@ -5,8 +5,10 @@
 #include <cstdint>
 #include <string>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
 
 namespace starling {
 
@@ -43,6 +45,10 @@ absl::StatusOr<std::string> ReadUnpacked(const std::string& path);
 // The same for a file of text. If another program than gzip has packed it, INVALID_ARGUMENT
 // names the command that unpacks it.
 absl::StatusOr<std::string> ReadUnpackedText(const std::string& path);
+
+// Gives the same text to `take` in pieces of whole lines, so that it is never in memory at once.
+absl::Status ReadUnpackedLines(const std::string& path,
+                               absl::FunctionRef<absl::Status(absl::string_view)> take);
 
 }  // namespace starling
 

@@ -2,7 +2,6 @@
 
 #include <zip.h>
 
-#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <optional>
@@ -15,6 +14,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/strip.h"
 #include "core/files/file_io.h"
+#include "core/memory/fit.h"
 #include "core/status.h"
 
 namespace starling {
@@ -235,18 +235,19 @@ absl::StatusOr<std::string> NpzFile::Read(absl::string_view name) const {
   const std::unique_ptr<zip_file_t, int (*)(zip_file_t*)> file(
       zip_fopen_index(archive_, index, /*flags=*/0), zip_fclose);
   if (file == nullptr) return broken(zip_strerror(archive_));
+  zip_stat_t facts;
+  if (zip_stat_index(archive_, index, /*flags=*/0, &facts) != 0) {
+    return broken(zip_strerror(archive_));
+  }
+  RETURN_IF_ERROR(CheckFitsInMemory(absl::StrCat(path_, ": array \"", name, "\""),
+                                    static_cast<double>(facts.size)));
   std::string bytes;
-  constexpr size_t kFirst = 1 << 20;
-  for (size_t have = 0;;) {
-    bytes.resize(std::max(kFirst, 2 * have));
-    const zip_int64_t got = zip_fread(file.get(), bytes.data() + have, bytes.size() - have);
+  bytes.reserve(facts.size);
+  for (char chunk[1 << 16];;) {
+    const zip_int64_t got = zip_fread(file.get(), chunk, sizeof(chunk));
     if (got < 0) return broken(zip_file_strerror(file.get()));
-    have += static_cast<size_t>(got);
-    if (got == 0) {
-      bytes.resize(have);
-      bytes.shrink_to_fit();
-      return bytes;
-    }
+    if (got == 0) return bytes;
+    bytes.append(chunk, got);
   }
 }
 

@@ -55,8 +55,8 @@ class NpzFile {
   std::vector<std::string> names() const;
 
   // Returns the bytes of the array `name` as a .npy file. NOT_FOUND lists the arrays that exist.
-  // DATA_LOSS if the archive is damaged, which the checksum of every array shows. Memory is
-  // allocated in proportion to what is unpacked, not to what the archive claims.
+  // DATA_LOSS if the archive is damaged, which the checksum of every array shows.
+  // RESOURCE_EXHAUSTED if the array cannot fit into memory.
   absl::StatusOr<std::string> Read(absl::string_view name) const;
 
  private:

@@ -19,6 +19,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "core/files/plain_text.h"
 #include "core/registry.h"
 #include "core/state.h"
@@ -97,29 +98,59 @@ absl::Status ReadLine(absl::string_view line, Examples* to) {
   return absl::OkStatus();
 }
 
-absl::Status ReadExamples(const std::string& path, Examples* to) {
-  ASSIGN_OR_RETURN(const std::string file, Find(path));
-  ASSIGN_OR_RETURN(std::string text, ReadUnpackedText(file));
-  if (IsUtf16(text)) {
-    return absl::InvalidArgumentError(absl::StrCat(file, " is in UTF-16; save it as UTF-8"));
+// Adds the examples in `lines`, and counts the lines in `number`.
+absl::Status ReadLines(const std::string& file, absl::string_view lines, int64_t* number,
+                       Examples* to) {
+  if (*number == 0) {
+    if (IsUtf16(lines)) {
+      return absl::InvalidArgumentError(absl::StrCat(file, " is in UTF-16; save it as UTF-8"));
+    }
+    lines = WithoutByteOrderMark(lines);
   }
-  text = WithLineFeeds(std::move(text));
-  const size_t before = to->targets.size();
-  int64_t number = 0;
-  for (absl::string_view line : absl::StrSplit(WithoutByteOrderMark(text), '\n')) {
-    ++number;
+  const std::string text = WithLineFeeds(std::string(lines));
+  for (absl::string_view line : absl::StrSplit(absl::StripSuffix(text, "\n"), '\n')) {
+    ++*number;
     line = line.substr(0, line.find('#'));
     if (line.find_first_not_of(" \t\r") == absl::string_view::npos) continue;
-    RETURN_IF_ERROR(WithContext(ReadLine(line, to), absl::StrCat(file, ":", number)));
+    if (const absl::Status status = ReadLine(line, to); !status.ok()) {
+      return WithContext(status, absl::StrCat(file, ":", *number));
+    }
     if (const double target = to->targets.back();
         to->first_fraction.empty() && target != std::floor(target)) {
       line = absl::StripLeadingAsciiWhitespace(line);
-      to->first_fraction = absl::StrCat(file, ":", number, " has the label ",
+      to->first_fraction = absl::StrCat(file, ":", *number, " has the label ",
                                         line.substr(0, line.find_first_of(" \t")));
     }
   }
+  return absl::OkStatus();
+}
+
+absl::Status ReadExamples(const std::string& path, Examples* to) {
+  ASSIGN_OR_RETURN(const std::string file, Find(path));
+  const size_t before = to->targets.size();
+  int64_t number = 0;
+  RETURN_IF_ERROR(ReadUnpackedLines(
+      file, [&](absl::string_view lines) { return ReadLines(file, lines, &number, to); }));
   if (to->targets.size() > before) return absl::OkStatus();
   return absl::InvalidArgumentError(absl::StrCat(file, " has no examples"));
+}
+
+// Makes room for all features at once, since a vector that grows needs twice its memory.
+absl::Status ReserveFeatures(const LibsvmConfig& config, Examples* to) {
+  size_t colons = 0;
+  for (const std::string& path : {config.path(), config.test_path()}) {
+    if (path.empty()) continue;
+    ASSIGN_OR_RETURN(const std::string file, Find(path));
+    std::error_code ignored;
+    if (!std::filesystem::is_regular_file(file, ignored)) continue;  // A pipe is read only once.
+    RETURN_IF_ERROR(ReadUnpackedLines(file, [&](absl::string_view lines) {
+      colons += std::count(lines.begin(), lines.end(), ':');
+      return absl::OkStatus();
+    }));
+  }
+  to->features.reserve(colons);
+  to->values.reserve(colons);
+  return absl::OkStatus();
 }
 
 // Returns whether example i is one of those that share `fraction` of all, evenly spread.
@@ -191,6 +222,7 @@ absl::Status Libsvm::Load(const LibsvmConfig& config, const Context& context) {
     return absl::InvalidArgumentError(
         "dataset.config.path is not set; it names a file, such as a9a");
   }
+  RETURN_IF_ERROR(ReserveFeatures(config, &all_));
   RETURN_IF_ERROR(ReadExamples(config.path(), &all_));
   const auto from_path = static_cast<int64_t>(all_.targets.size());
   if (!config.test_path().empty()) RETURN_IF_ERROR(ReadExamples(config.test_path(), &all_));

@@ -27,6 +27,6 @@ plugin_library(
     ],
 )
 
-starling_library(name = "tokenize")
+starling_library(name = "tokenize", deps = ["//core/files:plain_text"])
 
 starling_test(name = "tokenize_test", deps = [":tokenize"])

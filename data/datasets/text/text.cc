@@ -18,7 +18,6 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/string_view.h"
-#include "absl/types/span.h"
 #include "core/files/file_io.h"
 #include "core/files/json.h"
 #include "core/files/plain_text.h"
@@ -126,14 +125,9 @@ std::string InShortLines(absl::string_view text) {
   return lines;
 }
 
-template <typename Ids>
-absl::Status WriteIds(const std::string& directory, int part, const Ids& ids) {
-  std::string bytes;
-  bytes.reserve(2 * ids.size());
-  for (const auto id : ids) {
-    bytes += static_cast<char>(id & 0xff);
-    bytes += static_cast<char>(id >> 8 & 0xff);
-  }
+// Token files are little-endian, as are all hosts.
+absl::Status WriteIds(const std::string& directory, int part, const std::vector<uint16_t>& ids) {
+  const absl::string_view bytes(reinterpret_cast<const char*>(ids.data()), 2 * ids.size());
   return WriteFileAtomically(absl::StrCat(directory, "/", kTokenFiles[part]), bytes);
 }
 
@@ -151,7 +145,7 @@ absl::Status TokenizeBytes(const Parts& parts, const std::string& directory) {
   }
   for (int part = 0; part < 3; ++part) {
     const auto* bytes = reinterpret_cast<const uint8_t*>(parts[part].data());
-    RETURN_IF_ERROR(WriteIds(directory, part, absl::MakeSpan(bytes, parts[part].size())));
+    RETURN_IF_ERROR(WriteIds(directory, part, {bytes, bytes + parts[part].size()}));
   }
   return WriteVocabulary(directory, texts);
 }
@@ -159,33 +153,34 @@ absl::Status TokenizeBytes(const Parts& parts, const std::string& directory) {
 // The vocabulary also has the characters of `others`.
 absl::Status TokenizeCharacters(const Parts& parts, absl::string_view others,
                                 const std::string& directory) {
-  std::array<std::vector<char32_t>, 3> ids;
-  ASSIGN_OR_RETURN(std::vector<char32_t> known, CharactersOf(others));
+  // By code point: at first whether it occurs, and then its id.
+  std::vector<uint16_t> table(kCodePoints);
+  const auto mark = [&](char32_t character) { table[character] = 1; };
+  RETURN_IF_ERROR(ForEachCharacter(others, mark));
   size_t before = 0;
-  for (int part = 0; part < 3; ++part) {
-    auto characters = CharactersOf(parts[part]);
-    if (!characters.ok()) {
+  for (const absl::string_view part : parts) {
+    if (const absl::Status status = ForEachCharacter(part, mark); !status.ok()) {
       return absl::InvalidArgumentError(absl::StrCat("in the text, behind ", before, " bytes, ",
-                                                     characters.status().message(),
+                                                     status.message(),
                                                      "; tokenizer: BYTES takes any text"));
     }
-    ids[part] = *std::move(characters);
-    known.insert(known.end(), ids[part].begin(), ids[part].end());
-    std::sort(known.begin(), known.end());
-    known.erase(std::unique(known.begin(), known.end()), known.end());
-    before += parts[part].size();
-  }
-  if (known.size() > 65536) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "the text has ", known.size(), " different characters; ids of two bytes tell 65536 apart"));
+    before += part.size();
   }
   std::vector<std::string> texts;
-  for (const char32_t character : known) texts.push_back(Utf8(character));
+  for (char32_t character = 0; character < kCodePoints; ++character) {
+    if (table[character] == 0) continue;
+    table[character] = static_cast<uint16_t>(texts.size());
+    texts.push_back(Utf8(character));
+  }
+  if (texts.size() > 65536) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the text has ", texts.size(), " different characters; ids of two bytes tell 65536 apart"));
+  }
   for (int part = 0; part < 3; ++part) {
-    for (char32_t& id : ids[part]) {
-      id = static_cast<char32_t>(std::lower_bound(known.begin(), known.end(), id) - known.begin());
-    }
-    RETURN_IF_ERROR(WriteIds(directory, part, ids[part]));
+    std::vector<uint16_t> ids;
+    ids.reserve(parts[part].size());
+    RETURN_IF_ERROR(ForEachCharacter(parts[part], [&](char32_t c) { ids.push_back(table[c]); }));
+    RETURN_IF_ERROR(WriteIds(directory, part, ids));
   }
   return WriteVocabulary(directory, texts);
 }
@@ -209,7 +204,7 @@ absl::Status TokenizePieces(const Parts& parts, int64_t size, bool has_long_line
     if (part > 0 || has_long_lines) RETURN_IF_ERROR(WriteFileAtomically(lines, parts[part]));
     ASSIGN_OR_RETURN(const std::vector<int32_t> ids,
                      EncodeWithSentencePiece(absl::StrCat(model, ".model"), lines));
-    RETURN_IF_ERROR(WriteIds(directory, part, ids));
+    RETURN_IF_ERROR(WriteIds(directory, part, {ids.begin(), ids.end()}));
   }
   std::error_code ignored;
   fs::remove(lines, ignored);

@@ -2,38 +2,18 @@
 
 #include <algorithm>
 
-#include "absl/status/status.h"
-#include "absl/strings/str_cat.h"
+#include "core/files/plain_text.h"
 
 namespace starling {
 
-absl::StatusOr<std::vector<char32_t>> CharactersOf(absl::string_view text) {
-  std::vector<char32_t> characters;
-  characters.reserve(text.size());
-  for (size_t i = 0; i < text.size();) {
-    const auto first = static_cast<uint8_t>(text[i]);
-    const int length = first < 0x80   ? 1
-                       : first < 0xc0 ? 0
-                       : first < 0xe0 ? 2
-                       : first < 0xf0 ? 3
-                                      : 4;
-    // The smallest character that needs so many bytes. Longer spellings of a character are not
-    // UTF-8.
-    constexpr char32_t kSmallest[] = {0, 0, 0x80, 0x800, 0x10000};
-    char32_t character = length == 1 ? first : first & (0x7f >> length);
-    bool good = length > 0 && first < 0xf8 && i + length <= text.size();
-    for (int k = 1; good && k < length; ++k) {
-      const auto next = static_cast<uint8_t>(text[i + k]);
-      good = (next & 0xc0) == 0x80;
-      character = character << 6 | (next & 0x3f);
-    }
-    good = good && character >= kSmallest[length] && character <= 0x10ffff &&
-           (character < 0xd800 || character > 0xdfff);
-    if (!good) return absl::InvalidArgumentError(absl::StrCat("byte ", i, " is no UTF-8"));
-    characters.push_back(character);
-    i += length;
-  }
-  return characters;
+std::optional<char32_t> TakeCharacter(absl::string_view text, size_t* position) {
+  const size_t length = CharacterBytes(text.substr(*position));
+  if (length == 0) return std::nullopt;
+  char32_t character = static_cast<uint8_t>(text[*position]);
+  if (length > 1) character &= 0x7f >> length;
+  for (size_t k = 1; k < length; ++k) character = character << 6 | (text[*position + k] & 0x3f);
+  *position += length;
+  return character;
 }
 
 std::string Utf8(char32_t character) {

@@ -3,10 +3,18 @@
 #include <string>
 #include <vector>
 
+#include "absl/status/statusor.h"
 #include "gtest/gtest.h"
 
 namespace starling {
 namespace {
+
+absl::StatusOr<std::vector<char32_t>> CharactersOf(absl::string_view text) {
+  std::vector<char32_t> characters;
+  const absl::Status status = ForEachCharacter(text, [&](char32_t c) { characters.push_back(c); });
+  if (!status.ok()) return status;
+  return characters;
+}
 
 TEST(TokenizeTest, ReadsCharactersOfEveryLength) {
   const auto characters = CharactersOf("a\n\xC3\xA9\xE2\x82\xAC\xF0\x9F\x98\x80\xF4\x8F\xBF\xBF");
