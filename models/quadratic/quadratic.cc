@@ -1,8 +1,10 @@
 #include "models/quadratic/quadratic.h"
 
 #include <cmath>
+#include <map>
 #include <memory>
-#include <optional>
+#include <mutex>
+#include <tuple>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -52,6 +54,21 @@ std::vector<TensorInfo> TensorsOf(const QuadraticConfig& config) {
     begin = end;
   }
   return tensors;
+}
+
+// The workers of a process share one objective, because making it draws the terms of all.
+std::shared_ptr<const QuadraticObjective> SharedObjective(uint64_t seed, int workers,
+                                                          int64_t dimension, bool above_optimum) {
+  using Key = std::tuple<uint64_t, int, int64_t, bool>;
+  static auto& mutex = *new std::mutex;
+  static auto& objectives = *new std::map<Key, std::weak_ptr<const QuadraticObjective>>;
+  const std::lock_guard<std::mutex> lock(mutex);
+  auto& known = objectives[{seed, workers, dimension, above_optimum}];
+  if (auto objective = known.lock()) return objective;
+  const auto made = std::make_shared<QuadraticObjective>(MeanQuadratic(seed, workers, dimension));
+  if (above_optimum) made->value_at_optimum = 0;
+  known = made;
+  return made;
 }
 
 // Computes in double precision and rounds once, so that F32 and F64 differ only in how values are
@@ -152,8 +169,7 @@ class Quadratic final : public Model {
     }
     const std::vector<double> x = Parameters();
     if (!objective_) {
-      objective_ = MeanQuadratic(seed_, workers_, static_cast<int64_t>(x.size()));
-      if (above_optimum_) objective_->value_at_optimum = 0;
+      objective_ = SharedObjective(seed_, workers_, static_cast<int64_t>(x.size()), above_optimum_);
     }
     sums->loss += static_cast<double>(batch.size) * objective_->Value(x);
     sums->targets += batch.size;
@@ -202,7 +218,7 @@ class Quadratic final : public Model {
   QuadraticTerm term_;  // of the parameters that this model has
   const uint64_t seed_;
   const int workers_, shares_;
-  std::optional<QuadraticObjective> objective_;  // made by the first evaluation
+  std::shared_ptr<const QuadraticObjective> objective_;  // made by the first evaluation
   const Layout layout_;
   Buffer x_, g_;
   double loss_ = 0;               // of the last pass
