@@ -83,21 +83,18 @@ double SentMb(const ModelProfile& model, const ExchangePlan& plan, const Topolog
   if (plan.everyone || topology == nullptr) {
     return (plan.groups_as_edges ? 1 : 2.0 / workers) * (workers - 1) * mb;
   }
-  std::vector<MixingRound> rounds = PeriodOf(*topology);
-  if (plan.groups_as_edges) {
-    for (MixingRound& round : rounds) {
-      std::vector<Edge> edges;
-      for (int worker = 0; worker < workers; ++worker) {
-        edges.insert(edges.end(), round.in(worker).begin(), round.in(worker).end());
+  const std::vector<MixingRound> rounds = PeriodOf(*topology);
+  double sum = 0;
+  for (const MixingRound& round : rounds) {
+    if (plan.groups_as_edges && !round.groups().empty()) {
+      for (const std::vector<int>& group : round.groups()) {
+        sum += mb * static_cast<double>(group.size() * (group.size() - 1));
       }
-      round = MixingRound::FromEdges(workers, std::move(edges));
+    } else {
+      for (const double sent : TrafficOfRound(round, workers, mb).worker_bytes) sum += sent;
     }
   }
-  double sum = 0;
-  for (const double sent : MeanTraffic(rounds, /*workers_per_node=*/1, mb).worker_bytes) {
-    sum += sent;
-  }
-  return sum / workers;
+  return sum / static_cast<double>(rounds.size()) / workers;
 }
 
 // Returns how many steps make a mean over at least `steps` of them, so that every one of `rounds`

@@ -90,13 +90,29 @@ class LimitsTest(unittest.TestCase):
         self.refused("65536", "workers=1e6")
         self.refused("nested more than 100 deep", config="train {" * 100000)
         for name in ("complete", "erdos_renyi", "sun"):
-            self.refused(f'"{name}" would have .* edges', "workers=60000", "topology.name=" + name)
+            self.refused(f'"{name}" would have .* edges', "workers=8192", "topology.name=" + name)
+        self.refused("at most 16384 workers", "workers=60000", "topology.name=erdos_renyi")
         self.refused("1000000", "model={name: 'paced' config { parameters: 1e9 tensors: 1e9 }}")
         self.refused("staleness is 1000000000, and the limit is 65535", "mixing.staleness=1e9")
         self.refused("rounds is 1000000000, and the limit is 100000", "mixing.rounds=1e9")
         self.refused(
             "qsr_alpha the limit is 100000000", "mixing.qsr_alpha=0.01", "train.max_steps=1e12"
         )
+
+    def test_workers_of_commands(self):
+        cluster = "--cluster=t4_infiniband"
+        for words, message in [
+            (["describe", "topology", "ring", "--workers=1025"], "at most 1024"),
+            (["describe", "partition", "iid", "--workers=100000000"], "at most 65536"),
+            (["predict", cluster, "--workers=2049"], "predict takes up to 2048"),
+            (["predict", cluster, "--sweep", "nodes=2:8000"], "predict takes up to 2048"),
+            (["advise", cluster, "--auto", "--workers=100000000"], "at most 65536"),
+        ]:
+            with self.subTest(words):
+                code, output, usage = self.start(*words)
+                self.assertEqual(code, 2, output)
+                self.assertIn(message, output)
+                self.assertLess(usage.ru_utime, CPU_SECONDS)
 
     def test_batches(self):
         self.refused(

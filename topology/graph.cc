@@ -10,7 +10,8 @@
 namespace starling {
 
 void AddEdge(int a, int b, UndirectedEdges* edges) {
-  if (a != b) edges->emplace(std::min(a, b), std::max(a, b));
+  // Most callers add edges in order, for which the hint saves the search.
+  if (a != b) edges->emplace_hint(edges->end(), std::min(a, b), std::max(a, b));
 }
 
 EdgeWeights MetropolisWeights(int workers, const UndirectedEdges& edges) {
@@ -22,7 +23,8 @@ EdgeWeights MetropolisWeights(int workers, const UndirectedEdges& edges) {
   }
   EdgeWeights weights;
   for (const auto& edge : edges) {
-    weights[edge] = 1.0 / (1 + std::max(degree[edge.first], degree[edge.second]));
+    const double weight = 1.0 / (1 + std::max(degree[edge.first], degree[edge.second]));
+    weights.emplace_hint(weights.end(), edge, weight);
   }
   return weights;
 }
@@ -30,6 +32,7 @@ EdgeWeights MetropolisWeights(int workers, const UndirectedEdges& edges) {
 MixingRound SymmetricRound(int workers, const EdgeWeights& weights) {
   std::vector<double> own(workers, 1.0);
   std::vector<Edge> directed;
+  directed.reserve(2 * weights.size() + workers);
   for (const auto& [edge, weight] : weights) {
     const auto [a, b] = edge;
     directed.push_back({a, b, weight});

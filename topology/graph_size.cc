@@ -7,7 +7,7 @@
 namespace starling {
 
 absl::Status CheckGraphSize(absl::string_view name, int workers, double degree, int rounds) {
-  constexpr double kMostEdges = 1 << 28;
+  constexpr double kMostEdges = 1 << 24;
   const double edges = std::min(degree, workers - 1.0) * workers * rounds;
   if (edges <= kMostEdges) return absl::OkStatus();
   return absl::InvalidArgumentError(absl::StrFormat(

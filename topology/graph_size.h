@@ -7,8 +7,8 @@
 
 namespace starling {
 
-// INVALID_ARGUMENT if topology `name` would hold more edges than the complete graph of 16,384
-// workers, which takes several GB. `degree` is the mean number of a worker's neighbours in each of
+// INVALID_ARGUMENT if topology `name` would hold more edges than the complete graph of 4,096
+// workers, which takes 0.5 GB. `degree` is the mean number of a worker's neighbours in each of
 // the `rounds` that are kept; more than all other workers count as all.
 absl::Status CheckGraphSize(absl::string_view name, int workers, double degree, int rounds = 1);
 

@@ -15,6 +15,18 @@ struct MixingRound::Data {
   std::vector<int> group_of;
 };
 
+namespace {
+
+// A counting sort, which keeps the order of edges with the same `end`. Those of worker i begin at
+// start[i].
+void SortBy(int Edge::*end, std::vector<int64_t> start, const std::vector<Edge>& edges,
+            std::vector<Edge>* sorted) {
+  sorted->resize(edges.size());
+  for (const Edge& edge : edges) (*sorted)[start[edge.*end]++] = edge;
+}
+
+}  // namespace
+
 MixingRound MixingRound::FromEdges(int workers, std::vector<Edge> edges) {
   CHECK_GE(workers, 1);
   auto data = std::make_shared<Data>();
@@ -30,13 +42,9 @@ MixingRound MixingRound::FromEdges(int workers, std::vector<Edge> edges) {
     data->in_start[i + 1] += data->in_start[i];
     data->out_start[i + 1] += data->out_start[i];
   }
-  data->by_sender = edges;
-  std::sort(data->by_sender.begin(), data->by_sender.end(), [](const Edge& a, const Edge& b) {
-    return std::pair(a.from, a.to) < std::pair(b.from, b.to);
-  });
-  std::sort(edges.begin(), edges.end(), [](const Edge& a, const Edge& b) {
-    return std::pair(a.to, a.from) < std::pair(b.to, b.from);
-  });
+  SortBy(&Edge::from, data->out_start, edges, &data->by_sender);
+  SortBy(&Edge::to, data->in_start, data->by_sender, &edges);
+  SortBy(&Edge::from, data->out_start, edges, &data->by_sender);
   for (size_t i = 1; i < edges.size(); ++i) {
     CHECK(edges[i - 1].to != edges[i].to || edges[i - 1].from != edges[i].from)
         << "edge " << edges[i].from << " -> " << edges[i].to << " stands twice";
@@ -46,24 +54,36 @@ MixingRound MixingRound::FromEdges(int workers, std::vector<Edge> edges) {
 }
 
 MixingRound MixingRound::FromGroups(int workers, std::vector<std::vector<int>> groups) {
-  std::vector<int> group_of(workers, -1);
-  std::vector<Edge> edges;
+  CHECK_GE(workers, 1);
+  auto data = std::make_shared<Data>();
+  data->group_of.assign(workers, -1);
   for (size_t index = 0; index < groups.size(); ++index) {
     std::vector<int>& group = groups[index];
     CHECK(!group.empty());
     std::sort(group.begin(), group.end());
-    const double weight = 1.0 / static_cast<double>(group.size());
-    for (int to : group) {
-      CHECK(to >= 0 && to < workers && group_of[to] == -1) << "worker " << to;
-      group_of[to] = static_cast<int>(index);
-      for (int from : group) edges.push_back({to, from, weight});
+    for (int rank : group) {
+      CHECK(rank >= 0 && rank < workers && data->group_of[rank] == -1) << "worker " << rank;
+      data->group_of[rank] = static_cast<int>(index);
     }
   }
-  for (int rank = 0; rank < workers; ++rank) CHECK_NE(group_of[rank], -1) << "worker " << rank;
-  MixingRound round = FromEdges(workers, std::move(edges));
-  auto data = std::make_shared<Data>(*round.data_);
+  data->in_start.assign(workers + 1, 0);
+  for (int rank = 0; rank < workers; ++rank) {
+    CHECK_NE(data->group_of[rank], -1) << "worker " << rank;
+    const auto size = static_cast<int64_t>(groups[data->group_of[rank]].size());
+    data->in_start[rank + 1] = data->in_start[rank] + size;
+  }
+  data->out_start = data->in_start;
+  data->by_receiver.reserve(data->in_start.back());
+  data->by_sender.reserve(data->in_start.back());
+  for (int rank = 0; rank < workers; ++rank) {
+    const std::vector<int>& group = groups[data->group_of[rank]];
+    const double weight = 1.0 / static_cast<double>(group.size());
+    for (int other : group) {
+      data->by_receiver.push_back({rank, other, weight});
+      data->by_sender.push_back({other, rank, weight});
+    }
+  }
   data->groups = std::move(groups);
-  data->group_of = std::move(group_of);
   return MixingRound(std::move(data));
 }
 

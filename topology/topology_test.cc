@@ -88,5 +88,18 @@ TEST(EndlessTopology, MakesEachOfTheLatestRoundsOnce) {
   EXPECT_FALSE(topology.Round(8 * int64_t{1'000'000'001}).in(0).empty());
 }
 
+TEST(MixingRoundTest, GroupsHaveTheEdgesThatAnyOrderOfThemGives) {
+  const MixingRound groups = MixingRound::FromGroups(5, {{4, 1, 2}, {3, 0}});
+  std::vector<Edge> edges;
+  for (const int rank : {2, 0, 4, 3, 1}) {
+    edges.insert(edges.begin(), groups.out(rank).rbegin(), groups.out(rank).rend());
+  }
+  const MixingRound listed = MixingRound::FromEdges(5, edges);
+  for (int rank = 0; rank < 5; ++rank) {
+    EXPECT_EQ(listed.in(rank), groups.in(rank));
+    EXPECT_EQ(listed.out(rank), groups.out(rank));
+  }
+}
+
 }  // namespace
 }  // namespace starling

@@ -46,6 +46,7 @@ starling_library(
         "//optim:two_stage_average",
         "//third_party/protobuf",
         "//topology",
+        "//topology/analysis",
     ],
 )
 

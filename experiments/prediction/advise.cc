@@ -209,7 +209,7 @@ std::string AdviceVerdict(const std::vector<Advice>& advice, bool compressed) {
 absl::StatusOr<std::vector<Advice>> Advise(const PredictionInput& input, double all_reduce_steps) {
   if (input.workers > kMostAnalyzed) {
     return absl::InvalidArgumentError(absl::StrCat(input.workers, " workers; advise takes up to ",
-                                                   kMostAnalyzed, ", predict any number"));
+                                                   kMostAnalyzed, "; try predict"));
   }
   std::vector<Candidate> candidates;
   for (const Candidate& candidate : AllCandidates(input).legal) {

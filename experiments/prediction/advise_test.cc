@@ -181,7 +181,7 @@ TEST(AdviseTest, SaysWhatIsTooLarge) {
   PredictionInput input = Input(5, 0);
   input.workers = 1024;
   EXPECT_EQ(Advise(input, 1).status().message(),
-            "1024 workers; advise takes up to 512, predict any number");
+            "1024 workers; advise takes up to 512; try predict");
 }
 
 }  // namespace

@@ -191,9 +191,13 @@ absl::StatusOr<CrossoverMap> MapCrossovers(const PredictionInput& input,
   std::map<std::pair<int, int>, std::vector<Candidate>> known;
   std::map<std::string, int> wins;
   size_t points = 1;
+  double per_node = input.cluster.workers_per_node();
+  double nodes = std::ceil(input.workers / per_node);
   for (const CrossoverAxis& axis : axes) {
     points *= axis.values.size();
     const double most = *std::max_element(axis.values.begin(), axis.values.end());
+    if (axis.name == "nodes") nodes = most;
+    if (axis.name == "workers_per_node") per_node = most;
     if (axis.name == "nic_gbps" && input.cluster.has_communicator_gbps() &&
         input.cluster.communicator_gbps() < most) {
       map.notes.push_back(absl::StrCat("one group or pair gets at most communicator_gbps, ",
@@ -203,6 +207,7 @@ absl::StatusOr<CrossoverMap> MapCrossovers(const PredictionInput& input,
       return SweepFlagError("--sweep: the cluster's sites say how many nodes there are");
     }
   }
+  RETURN_IF_ERROR(WithContext(CheckPredictedWorkers(nodes * per_node), "--sweep"));
   for (size_t p = 0; p < points; ++p) {
     PredictionInput changed = input;
     changed.cluster.clear_spread();

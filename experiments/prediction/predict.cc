@@ -9,6 +9,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "cluster/cluster.h"
 #include "core/buffer.h"
@@ -23,6 +24,7 @@
 #include "google/protobuf/descriptor.h"
 #include "google/protobuf/message.h"
 #include "optim/two_stage_average.h"
+#include "topology/analysis/analysis.h"
 
 namespace starling {
 namespace {
@@ -60,6 +62,20 @@ struct NamedTopology {
   std::shared_ptr<const Topology> made;
 };
 
+// A prediction visits every edge of a round for each bucket of each step.
+bool IsDense(const Topology& topology) {
+  constexpr size_t kMostInRound = 1 << 17, kMostInPeriod = 1 << 20;
+  size_t in_period = 0;
+  for (const MixingRound& round : PeriodOf(topology)) {
+    if (!round.groups().empty()) continue;
+    size_t edges = 0;
+    for (int worker = 0; worker < round.workers(); ++worker) edges += round.in(worker).size();
+    in_period += edges;
+    if (edges > kMostInRound || in_period > kMostInPeriod) return true;
+  }
+  return false;
+}
+
 std::vector<NamedTopology> MakeTopologies(const PredictionInput& input,
                                           std::vector<std::string>* left_out) {
   std::vector<NamedTopology> topologies;
@@ -70,10 +86,13 @@ std::vector<NamedTopology> MakeTopologies(const PredictionInput& input,
     if (name == kPythonPart && !ref.has_config()) continue;
     auto made = Registry<Topology>::Global().Create(
         ref, {input.workers, input.cluster.workers_per_node(), input.config.seed()});
-    if (made.ok()) {
-      topologies.push_back({ref, *std::move(made)});
-    } else {
+    if (!made.ok()) {
       left_out->push_back(absl::StrCat("topology ", name, ": ", made.status().message()));
+    } else if (input.config.topology().name() != name && IsDense(**made)) {
+      left_out->push_back(
+          absl::StrCat("topology ", name, ": it has too many edges, unless the config names it"));
+    } else {
+      topologies.push_back({ref, *std::move(made)});
     }
   }
   return topologies;
@@ -284,6 +303,13 @@ ExchangePlan AllReducePlanOf(const PredictionInput& input) {
   plan.overlap = input.config.mixing().overlap();
   FollowTheTrainer(input, &plan);
   return plan;
+}
+
+absl::Status CheckPredictedWorkers(double workers) {
+  constexpr int kMost = 2048;
+  if (workers <= kMost) return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      absl::StrFormat("%.0f workers; predict takes up to %d", workers, kMost));
 }
 
 Candidates AllCandidates(const PredictionInput& input) {

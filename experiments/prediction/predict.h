@@ -73,9 +73,12 @@ struct Candidates {
   std::vector<std::string> left_out;  // lines that say what does not fit together, and why
 };
 
+// INVALID_ARGUMENT if a table of all candidates would take minutes for so many workers.
+absl::Status CheckPredictedWorkers(double workers);
+
 // Returns every registered algorithm, in each of its variants (AlgorithmFacts::variants), over
 // every registered topology. The algorithm and the topology that the config names are taken as it
-// configures them, all others with their defaults.
+// configures them, all others with their defaults, and only if they are not too dense to play.
 Candidates AllCandidates(const PredictionInput& input);
 
 // Returns one algorithm, in the variant that is configured, over every registered topology.

@@ -59,6 +59,20 @@ double CountedBytes(const Candidate& candidate, const std::string& algorithm,
   return result.ok() ? static_cast<double>(result->bytes_sent) : 0;
 }
 
+TEST(Predict, ADenseTopologyCountsOnlyIfTheConfigNamesIt) {
+  const auto has_random_graph = [](const PredictionInput& input) {
+    const std::vector<Candidate> legal = CandidatesOf(input, "gossip").legal;
+    return std::any_of(legal.begin(), legal.end(),
+                       [](const Candidate& one) { return one.topology == "erdos_renyi"; });
+  };
+  EXPECT_TRUE(has_random_graph(InputOf(64)));
+  PredictionInput large = InputOf(700);
+  EXPECT_FALSE(has_random_graph(large));
+  large.config.clear_topology();
+  large.config.mutable_topology()->set_name("erdos_renyi");
+  EXPECT_TRUE(has_random_graph(large));
+}
+
 // Every algorithm really runs over every topology that it may mix over.
 TEST(Predict, BytesAreWhatIsSent) {
   struct Switches {

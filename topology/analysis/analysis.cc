@@ -50,9 +50,9 @@ bool IsAverage(const std::vector<double>& matrix, int n) {
 }
 
 int64_t ExactAfterInDoubles(absl::Span<const MixingRound> rounds) {
-  std::vector<double> product = Identity(rounds[0].workers());
+  std::vector<double> product = DenseWeights(rounds[0]);
   for (size_t k = 0; k < rounds.size(); ++k) {
-    product = Multiply(rounds[k], product);
+    if (k > 0) product = Multiply(rounds[k], product);
     if (IsAverage(product, rounds[0].workers())) return static_cast<int64_t>(k) + 1;
   }
   return 0;
@@ -144,7 +144,12 @@ std::vector<MixingRound> PeriodOf(const Topology& topology) {
 }
 
 std::vector<double> DenseWeights(const MixingRound& round) {
-  return Multiply(round, Identity(round.workers()));
+  const size_t n = round.workers();
+  std::vector<double> weights(n * n, 0.0);
+  for (int rank = 0; rank < round.workers(); ++rank) {
+    for (const Edge& edge : round.in(rank)) weights[rank * n + edge.from] = edge.weight;
+  }
+  return weights;
 }
 
 std::vector<double> RowSums(const MixingRound& round) {
@@ -236,8 +241,8 @@ int CountComponents(absl::Span<const MixingRound> rounds) {
 
 std::vector<double> DenseProduct(absl::Span<const MixingRound> rounds) {
   CHECK(!rounds.empty());
-  std::vector<double> product = Identity(rounds[0].workers());
-  for (const MixingRound& round : rounds) product = Multiply(round, product);
+  std::vector<double> product = DenseWeights(rounds[0]);
+  for (const MixingRound& round : rounds.subspan(1)) product = Multiply(round, product);
   return product;
 }
 

@@ -28,6 +28,12 @@ class ErdosRenyi {
   static absl::StatusOr<std::unique_ptr<Topology>> Create(const ErdosRenyiConfig& config,
                                                           const Topology::Context& context) {
     const int n = context.workers;
+    constexpr int kMostWorkers = 16384;  // A number is drawn for each pair.
+    if (n > kMostWorkers) {
+      return absl::InvalidArgumentError(absl::StrFormat(
+          "topology \"erdos_renyi\" takes at most %d workers, not %d; use \"random_regular\"",
+          kMostWorkers, n));
+    }
     RETURN_IF_ERROR(CheckGraphSize("erdos_renyi", n, config.probability() * n));
     const auto draw = [&](Random* random) {
       UndirectedEdges edges;

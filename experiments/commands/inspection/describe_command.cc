@@ -238,12 +238,18 @@ std::optional<double> GossipGrowth(const Topology& topology) {
   return growth.ok() ? *growth : std::nullopt;
 }
 
+// The first is that of a run. The analysis of a topology takes time in the cube of its workers.
+constexpr int kMostWorkers = 65536, kMostAnalyzedWorkers = 1024;
+
+absl::Status CheckWorkersFlag(int workers, int most) {
+  if (workers >= 1 && workers <= most) return absl::OkStatus();
+  const std::string bound = workers < 1 ? "at least 1" : absl::StrCat("at most ", most);
+  return absl::InvalidArgumentError(absl::StrCat("--workers=", workers, ": it must be ", bound));
+}
+
 // Returns the plug-in with the settings of the command line, after it has checked --workers.
 absl::StatusOr<PluginRef> Configured(const PluginInfo& info, const DescribeOptions& options) {
-  if (options.workers < 1) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("--workers=", options.workers, ": it must be at least 1"));
-  }
+  RETURN_IF_ERROR(CheckWorkersFlag(options.workers, kMostWorkers));
   PluginRef ref;
   ref.set_name(info.facts.name);
   for (const std::string& assignment : options.set) {
@@ -289,6 +295,7 @@ absl::Status DescribePartition(const PluginInfo& info, const DescribeOptions& op
 }
 
 absl::Status DescribeTopology(const PluginInfo& info, const DescribeOptions& options) {
+  RETURN_IF_ERROR(CheckWorkersFlag(options.workers, kMostAnalyzedWorkers));
   const int per_node = options.workers_per_node > 0 ? options.workers_per_node : options.workers;
   ASSIGN_OR_RETURN(const PluginRef ref, Configured(info, options));
   const auto made =

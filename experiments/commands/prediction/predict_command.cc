@@ -73,6 +73,7 @@ absl::StatusOr<int> PrintPrediction(const PredictOptions& options, const Call& c
                      input.config.pipeline().stages(), "; `starling advise` predicts pipelines"));
   }
   if (!options.sweep.empty()) return PrintMap(options, input, call.words);
+  RETURN_IF_ERROR(CheckPredictedWorkers(input.workers));
   const Candidates candidates = AllCandidates(input);
   ASSIGN_OR_RETURN(
       const PredictionTable table,

@@ -34,6 +34,11 @@ absl::Status Check(const PredictionInputOptions& options) {
   if (options.workers && *options.workers < 1) {
     return Wrong(absl::StrCat("--workers=", *options.workers, ": at least 1"));
   }
+  constexpr int kMostWorkers = 65536;  // as in a run
+  for (const auto& [flag, count] : {std::pair("--workers=", options.workers),
+                                    std::pair("--workers_per_node=", options.workers_per_node)}) {
+    if (count > kMostWorkers) return Wrong(absl::StrCat(flag, *count, ": at most ", kMostWorkers));
+  }
   if (options.workers_per_node && *options.workers_per_node < 1) {
     return Wrong(absl::StrCat("--workers_per_node=", *options.workers_per_node, ": at least 1"));
   }
