@@ -185,6 +185,8 @@ class SweepTest(unittest.TestCase):
         self.assertEqual(table.state_digest["complete"], alone.summary["state_digest"])
         self.assertEqual(sweep[table.run_id["complete"]].summary["steps"], 4)
         self.assertEqual(sorted(sweep), sorted(table.run_id))
+        for name in "other", "", ".", "..", 0, f"../runs/{table.run_id['complete']}":
+            self.assertRaises(KeyError, sweep.__getitem__, name)
         self.assertEqual(list(sweep.summary.n), [1, 1])
         xml.etree.ElementTree.fromstring(sweep.plot(over="megabytes").svg)
 

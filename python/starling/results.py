@@ -244,7 +244,9 @@ class Arms(_TrainingResults, Mapping[str, Run]):
     """
 
     def __getitem__(self, name: str) -> Run:
-        return Run({folder.name: folder for folder in _run_folders(self.path)}[name])
+        if not _has_run(self.path, name):
+            raise KeyError(name)
+        return Run(self.path / name)
 
     def __iter__(self) -> Iterator[str]:
         return (folder.name for folder in _run_folders(self.path))
@@ -296,7 +298,7 @@ class Sweep(_Results):
         return self._table("trials.csv")
 
     def __getitem__(self, run_id: str) -> Run:
-        if run_id not in list(self):
+        if not _has_run(self.path / "runs", run_id):
             raise KeyError(f"{self.path} has started no run {run_id!r}")
         return Run(self.path / "runs" / run_id)
 
@@ -315,6 +317,11 @@ class Sweep(_Results):
         # The varied fields and the counts come first, then the sweep's metric with its interval.
         last = next((name for name in table if name.endswith("_high")), None)
         return str(table.loc[:, :last].to_html(index=False, na_rep=""))
+
+
+def _has_run(folder: Path, name: object) -> bool:
+    is_one_name = isinstance(name, str) and name not in ("", "..") and Path(name).name == name
+    return is_one_name and os.path.exists(folder / str(name) / "config.textproto")
 
 
 def _run_folders(folder: Path) -> list[Path]:
