@@ -2,6 +2,8 @@
 
 import collections
 import functools
+import itertools
+import operator
 from collections.abc import Callable, Iterable
 from typing import Any
 
@@ -17,6 +19,8 @@ _LEAST_EPS = 1e-30  # as in accum_adam.proto
 _UNSUPPORTED = "amsgrad", "capturable", "differentiable"
 
 _Operands = list[torch.Tensor]  # a parameter, its gradient and its states
+_states_of = operator.itemgetter(*_STATES)
+_kind_of = operator.attrgetter("dtype", "shape", "is_cpu")
 
 
 @functools.lru_cache(maxsize=16)
@@ -46,14 +50,22 @@ def _check(group: dict[str, Any]) -> None:
         raise ValueError(f"window must be a whole number of steps, not {group['window']!r}")
 
 
+def _operands(parameter: torch.Tensor, state: dict[str, Any], maximize: bool) -> _Operands:
+    gradient = parameter.grad
+    assert gradient is not None
+    if gradient.is_sparse:
+        raise RuntimeError("AccumAdamW does not support sparse gradients")
+    tensors = [parameter, -gradient if maximize else gradient, *_states_of(state)]
+    if is_sharded(parameter):
+        tensors = [*map(local, tensors)]
+    return [*map(torch.view_as_real, tensors)] if parameter.is_complex() else tensors
+
+
 def _fits_kernel(operands: _Operands) -> bool:
     x = operands[0]
     if not x.is_cpu or x.dtype not in (torch.float32, torch.float64):
         return False
-    return all(
-        one.is_contiguous() and one.dtype == x.dtype and one.shape == x.shape and one.is_cpu
-        for one in operands
-    )
+    return len({*map(_kind_of, operands)}) == 1 and all(map(torch.Tensor.is_contiguous, operands))
 
 
 def _take_over_from_adamw(state: dict[str, Any], group: dict[str, Any]) -> None:
@@ -139,29 +151,18 @@ class AccumAdamW(torch.optim.Optimizer):
             _take_over_from_adamw(state, group)
         return state
 
-    def _operands(self, parameter: torch.Tensor, group: dict[str, Any]) -> _Operands:
-        gradient = parameter.grad
-        assert gradient is not None
-        if gradient.is_sparse:
-            raise RuntimeError("AccumAdamW does not support sparse gradients")
-        state = self._state_of(parameter, group)
-        tensors = [parameter, -gradient if group["maximize"] else gradient]
-        tensors += [state[name] for name in _STATES]
-        if is_sharded(parameter):
-            tensors = [*map(local, tensors)]
-        return [*map(torch.view_as_real, tensors)] if parameter.is_complex() else tensors
-
     def _update(self, group: dict[str, Any]) -> None:
         parameters = [parameter for parameter in group["params"] if parameter.grad is not None]
         if not parameters:
             return
-        by_parameter = [self._operands(parameter, group) for parameter in parameters]
-        counters = [self.state[parameter]["step"] for parameter in parameters]
+        states = [self._state_of(parameter, group) for parameter in parameters]
+        by_parameter = [*map(_operands, parameters, states, itertools.repeat(group["maximize"]))]
+        counters = [state["step"] for state in states]
         _torch_internals.for_each("add_", counters, 1)
         batches = collections.defaultdict(list)
-        for operands, counter in zip(by_parameter, counters, strict=True):
+        for operands, step in zip(by_parameter, torch.stack(counters).tolist(), strict=True):
             x = operands[0]
-            batches[int(counter), x.device, x.dtype, _fits_kernel(operands)].append(operands)
+            batches[int(step), x.device, x.dtype, _fits_kernel(operands)].append(operands)
         rule = _rule_of(group)
         for (step, _, dtype, fits_kernel), batch in batches.items():
             settings = step, float(group["lr"]), float(group["weight_decay"])
