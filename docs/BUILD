@@ -38,7 +38,7 @@ filegroup(
 # What a wheel carries for `starling examples` (tools/wheel/examples.py).
 filegroup(
     name = "examples",
-    srcs = glob(["methods/*.py", "own_loop/*", "paper/*.py", "python_runs/*", "pytorch/*"]) + [
+    srcs = glob(["methods/*.py", "own_loop/*", "paper/*", "python_runs/*", "pytorch/*"]) + [
         "across_sites.md",
         "ddp_to_diloco.md",
         "quickstart.md",

@@ -11,6 +11,7 @@ _FILES = [
     "own_loop/*.py",
     "own_loop/*.sh",
     "paper/*.py",
+    "paper/*.textproto",
     "python_runs/*.ipynb",
     "pytorch/bars.*",
     "pytorch/lora.*",
