@@ -32,7 +32,7 @@ from tests.peers.payoff.tasks import add_data_flag
 from tests.peers.payoff.training import Task, configure_torch, evaluate, train
 
 _EXACT = 0  # in place of bits
-_REGIME_BASELINES = Path(__file__).with_name("regime_baselines.json")
+REGIME_BASELINES = Path(__file__).with_name("regime_baselines.json")
 
 
 class Row(NamedTuple):
@@ -90,7 +90,7 @@ def train_quantized(row: Row, bits: int, seed: int) -> torch.nn.Module:
 def _tuned_rows(args: argparse.Namespace, cells: list[tuple[str, int]]) -> Iterator[Row]:
     for name, workers in dict.fromkeys(cells):
         task = TASKS[name](args)
-        baselines = Baselines(_REGIME_BASELINES, name, task, args.seeds)
+        baselines = Baselines(REGIME_BASELINES, name, task, args.seeds)
         yield Row(name, task, workers, baselines.rate(workers, task.steps), baselines)
 
 
