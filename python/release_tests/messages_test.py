@@ -82,20 +82,27 @@ class MessagesTest(unittest.TestCase):
                 train(*loop[:2])
 
     @on(2)
-    def test_a_recipe_that_is_made_for_its_optimizer_says_when_another_takes_its_place(self):
+    def test_a_recipe_that_is_made_for_its_optimizer_refuses_another(self):
         class Muon(torch.optim.SGD):
             pass
 
-        for method, kind, words in [
-            ("gossip_accum_adam", starling.AccumAdamW, None),
-            ("muloco", torch.optim.Adam, "starling.Optimizer"),
-            ("muloco", Muon, None),
-            ("d_adam", torch.optim.SGD, None),
+        for method, kinds, line in [
+            ("gossip_accum_adam", [starling.AccumAdamW], None),
+            ("muloco", [torch.optim.Adam], "torch.optim.Muon"),
+            ("muloco", [Muon], None),
+            ("muloco", [torch.optim.AdamW, Muon], None),
+            ("demo", [torch.optim.SGD], 'starling.Optimizer.*"sign_sgd"'),
+            ("d_adam", [torch.optim.SGD], "torch.optim.AdamW"),
+            ("d_adam", [torch.optim.AdamW], None),
         ]:
-            with told(words):
-                settings = {"workers_per_node": 1}
-                model = starling.DataParallel(net(), method=f"methods/{method}", set=settings)
-                train(model, kind(model.parameters(), 0.01), range(2))
+            refusal = self.assertRaisesRegex(starling.ConfigError, f"optimizer = {line}")
+            with refusal if line else told(None):
+                model = starling.DataParallel(net(), method=method, set={"workers_per_node": 1})
+                tensors = list(model.parameters())
+                optimizers = [kind(tensors[k :: len(kinds)], 0.01) for k, kind in enumerate(kinds)]
+                loss(model, 0).backward()
+                for optimizer in optimizers:
+                    optimizer.step()
                 model.average()
             model.close()
 

@@ -193,6 +193,7 @@ class Trainer(transformers.Trainer):
         run_name: As for `starling.Optimizer`.
         offload: As for `starling.Optimizer`.
         lanes: As for `starling.Optimizer`.
+        closing_report: As for `starling.Optimizer`.
         own_sampler: Keeps the Trainer's order of examples at a site, as for private data.
         equal_weights: With `site`, gives all sites the same weight in an outer step. By default
             they weigh by their examples, unless the script calls `add_tokens`.
@@ -233,6 +234,7 @@ class Trainer(transformers.Trainer):
         run_name: str | None = None,
         offload: bool | None = None,
         lanes: int | str | None = None,
+        closing_report: bool = True,
         own_sampler: bool = False,
         steps_per_epoch: int | None = None,
         split_epochs: bool | Sequence[int] | None = None,
@@ -250,6 +252,7 @@ class Trainer(transformers.Trainer):
             "run_name": run_name,
             "offload": offload,
             "lanes": lanes,
+            "closing_report": closing_report,
             "own_sampler": own_sampler,
             "equal_weights": equal_weights,
             "idle_steps": idle_steps,

@@ -25,6 +25,7 @@ from starling._comm._communicator import Call, Communicator
 from starling._comm._group_pool import ProcessGroupLease
 from starling._comm._script_group_timeouts import ScriptGroupTimeouts
 from starling._comm._stream_timeouts import InFlight, StreamTimeoutMonitor
+from starling._comm._totals import totals
 from starling._comm._worker_mesh import WorkerMesh
 
 _T = TypeVar("_T")
@@ -256,6 +257,8 @@ class ProcessGroupCommunicator(Communicator):
             for messages in (receives, sends)
         )
         self._peers.update(worker for worker, _ in receives + sends)
+        remote = self._mesh.remote_workers
+        totals.bytes_between_nodes += sum(len(sent) for to, sent in outgoing if to in remote)
         post = self._post_on_host if self._is_gloo else self._post_in_batches
         exchange.works = post(incoming, outgoing)
         if _timeline.recording is not None:
@@ -335,6 +338,7 @@ class ProcessGroupCommunicator(Communicator):
             return self._collective(self._main.allreduce, values, self._others)
         # On the host, the general way would cost a small bucket as much as its sum.
         self._peers.update(self._others)
+        self._count_sum(values, self._others)
         work = self._start(self._others, self._main.allreduce, [values])
         return self._register(_Exchange([(work, self._others)], [values], []))
 
@@ -344,7 +348,8 @@ class ProcessGroupCommunicator(Communicator):
         if _timeline.recording is not None or self._pending[handle].staged_receives:
             self.wait(handle)
         else:
-            self._await_works(self._pending[handle])
+            with _waits.waiting():
+                self._await_works(self._pending[handle])
             del self._pending[handle]
 
     def wait_for_step(self, handles: Sequence[int]) -> None:
@@ -572,6 +577,8 @@ class ProcessGroupCommunicator(Communicator):
         exchange = _Exchange([], [], [])
         staged = self._stage(values, exchange, is_received=True)
         self._peers.update(others)
+        if name == "all-reduce":
+            self._count_sum(staged, others)
         exchange.works = [
             (self._start(others, start, [piece]), others) for piece in self._pieces(staged)
         ]
@@ -579,6 +586,14 @@ class ProcessGroupCommunicator(Communicator):
             arguments = {"bytes": staged.numel() * staged.element_size(), "with": list(others)}
             _timeline.recording.add(_timeline.POSTED, (id(exchange), name, arguments))
         return self._register(exchange)
+
+    def _count_sum(self, values: torch.Tensor, others: Sequence[int]) -> None:
+        """A ring leaves each node once, and the node's members share what it carries."""
+        remote = len(self._mesh.remote_workers.intersection(others))
+        if remote and not values.is_sparse:
+            members = len(others) + 1
+            in_ring = 2 * len(others) * values.numel() * values.element_size() // members
+            totals.bytes_between_nodes += in_ring // (members - remote)
 
     def _register(self, exchange: _Exchange) -> int:
         if self._script_groups is not None and self._timeouts is not None:

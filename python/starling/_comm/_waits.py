@@ -8,6 +8,7 @@ import torch
 
 from starling._base.gpu import _instants
 from starling._base.gpu._instants import Instant
+from starling._comm._totals import totals
 
 Waits = list[tuple[Instant, Instant]]  # the begin and the end of each
 
@@ -38,9 +39,12 @@ def recorded(device: torch.device) -> Iterator[Waits]:
 def waiting() -> Iterator[None]:
     """Encloses a wait of the host or of the current stream."""
     recording = _recording
+    begin = totals.now()
     if recording is None:
         yield
-        return
-    begin = _instants.now(recording.device)
-    yield
-    recording.waits.append((begin, _instants.now(recording.device)))
+    else:
+        recorded_begin = _instants.now(recording.device)
+        yield
+        recording.waits.append((recorded_begin, _instants.now(recording.device)))
+    if begin is not None:
+        totals.add_wait(begin)

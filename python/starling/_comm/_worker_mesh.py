@@ -155,6 +155,10 @@ class WorkerMesh:
         self.workers_per_node = max(
             1, min(self.workers, self._processes_per_node(places) // len(self.peer_groups))
         )
+        own_node = next(set(node) for node in _nodes.ranks_by_node(places) if self.rank in node)
+        self.remote_workers = frozenset(
+            worker for worker, rank in enumerate(self.peer_ranks) if rank not in own_node
+        )
         own_place = places[self.rank]
         self.processes_on_node = own_place.processes or [*places.values()].count(own_place)
 

@@ -63,6 +63,7 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
         in_backward: As for `starling.Optimizer`.
         deterministic: As for `starling.Optimizer`.
         average_buffers: As for `starling.Optimizer`.
+        closing_report: As for `starling.Optimizer`.
         **options: DDP's. Each is honoured, has no effect on the result, or is refused.
             `process_group` has the processes that mix, and only they need to make this call.
 
@@ -88,6 +89,7 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
         in_backward: bool = False,
         deterministic: bool = False,
         average_buffers: bool = False,
+        closing_report: bool = True,
         **options: Any,
     ) -> None:
         torch.nn.Module.__init__(self)
@@ -137,6 +139,7 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
             names_workers=names_workers,
             broadcast_buffers=ddp_options.get("forward_sync_buffers", self.broadcast_buffers),
             average_buffers=average_buffers,
+            closing_report=closing_report,
             find_unused_parameters=self.find_unused_parameters,
             replicas=in_group,
         )

@@ -68,7 +68,9 @@ def by_worker(trainings: Trainings) -> ByWorker:
 
 
 def metrics(trainings: Trainings) -> dict[str, float]:
-    own = {"members": len(members(trainings)), "bytes_sent": trainings.bytes_sent}
+    own: dict[str, float] = {"members": len(members(trainings)), "bytes_sent": trainings.bytes_sent}
+    if measured := trainings.measured():
+        own |= measured.as_metrics()
     return trainings.session.membership.metrics() | own | by_worker(trainings).as_metrics()
 
 

@@ -86,6 +86,7 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         find_unused_parameters: Under `method="auto"` and all-reduce with compression, allows
             parameters without a gradient, at the cost of a small all-reduce in each step. The other
             methods always do.
+        closing_report: Lets the first process print what `metrics` has measured, at the run's end.
 
     Raises:
         ConfigError: An argument is wrong or unsupported, or differs between workers.
@@ -118,6 +119,7 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         broadcast_buffers: bool = True,
         average_buffers: bool = False,
         find_unused_parameters: bool = False,
+        closing_report: bool = True,
     ) -> None:
         options = Options(
             full_name(method),
@@ -132,6 +134,7 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
             broadcast_buffers=broadcast_buffers,
             average_buffers=average_buffers,
             find_unused_parameters=find_unused_parameters,
+            closing_report=closing_report,
             names_workers=group is not None,
         )
         if inner is not None and begins_as_ddp(options):

@@ -27,6 +27,7 @@ from starling._loop._active_optimizers import ActiveOptimizers
 from starling._loop._record_hooks import RecordHooks
 from starling._loop._stages import Stages
 from starling._method._buffers import BufferSync
+from starling._method._step_clock import StepClock
 from starling._method.plan._options import Options
 from starling._method.plan._stages import Method, Stage
 from starling._model import _cuda_graphs, _hooks, _optimizer_patch, _optimizer_state
@@ -53,9 +54,10 @@ class _Watched:
 class SynchronousTraining:
     """Watches the optimizers of the wrappers in `stages`. It keeps `owners` alive, as they do."""
 
-    def __init__(self, stages: Stages, options: Options, owner: object) -> None:
+    def __init__(self, stages: Stages, options: Options, owner: object, clock: StepClock) -> None:
         self.stages = stages
         self.owners = [owner]
+        self._clocks = [clock]
         self.steps_made = 0
         self._resumed_at = 0
         self.step_source = StepSource.UNKNOWN
@@ -93,6 +95,7 @@ class SynchronousTraining:
         other.release()
         self.stages.share(other.stages)
         self.owners += other.owners
+        self._clocks += other._clocks
         self._obstacle = self._obstacle or other._obstacle
         self._set_pass_callbacks()
         for optimizer in optimizers:
@@ -392,6 +395,8 @@ class SynchronousTraining:
         self.updates += 1
         self._steps_since_load += 1
         self._is_average = False
+        for clock in self._clocks:
+            clock.end_step(self.steps_made)
         stages = self.stages
         stages.begin_step(self.steps_made)
         if self._steps_since_load >= self._next_check:

@@ -28,9 +28,7 @@ from starling._method.engine._session import Session
 from starling._method.engine._state_reconciler import StateReconciler
 from starling._method.engine._stepper import Phase, Stepper
 from starling._model import _cuda_graphs, _optimizer_patch, _optimizer_state
-from starling._model._optimizer_kinds import stands_in_for
 from starling._model._optimizer_patch import OptimizerPatch, StateDictMethods
-from starling._model._optimizer_set import optimizers_in
 from starling._model._parameters import local
 from starling._model._script_time import script_clock
 from starling._stepping import _overlap, _steps
@@ -70,32 +68,6 @@ def _check_site_is_free(site: str | os.PathLike[str]) -> None:
             )
 
 
-def _check_replaced_optimizer(session: Session) -> None:
-    name = session.facts.replaced_optimizer
-    if session.optimizer is None:
-        return
-    # Beside the method's optimizer, a script may have others, as for the vectors beside Muon.
-    earlier = [one.session for one in _open if one.session.model is session.model]
-    if any(one.optimizer is not None for one in earlier):
-        return
-    if any(stands_in_for(one, name) for one in optimizers_in(session.optimizer)):
-        return
-    if name.startswith("accum_adam"):
-        raise ConfigError(
-            f"this method is gossip with AccumAdam, but the script's optimizer is "
-            f"{type(session.optimizer).__name__}. Write optimizer = "
-            "starling.AccumAdamW(model.parameters(), lr=...), or give a Trainer "
-            'optimizer_cls_and_kwargs=(starling.AccumAdamW, {"lr": ...}). To keep the optimizer, '
-            'pass method={"algorithm": "gossip", "topology": "alternating_exp_ring"}'
-        )
-    if session.mesh.is_first:
-        _warnings.warn(
-            f'this method is made for the optimizer "{name}", but the script\'s own optimizer '
-            f"takes its place. To run {name}, pass the model and the method to "
-            "starling.Optimizer, without a torch optimizer"
-        )
-
-
 def make_way_for(session: Session) -> None:
     """Closes the trainings whose hooks would keep exchanging the parameters of `session`."""
     trained_ids = {id(parameter) for parameter in session.parameters.params}
@@ -112,8 +84,6 @@ class Training:
     """
 
     def __init__(self, session: Session, stages: Stages | None = None) -> None:
-        with session.abort_on_error():
-            _check_replaced_optimizer(session)
         self.session = session
         self.is_running = False
         self.step_source = StepSource.UNKNOWN

@@ -171,11 +171,17 @@ class TrainingMixin:
     def metrics(self) -> dict[str, float]:
         """Returns a flat dict for an experiment tracker. It waits for no other process.
 
-        It has the number of `members` and `bytes_sent`. With `site` it also has `is_member`, the
-        `waiting_seconds` so far, and `training_share`, which is the share of the time since its
-        first step in which this site has not waited. For each worker N of the last average,
-        `weight/N` is its weight, and `norm/N` the norm of its pseudo-gradient, if the outer step
-        has exchanged those. `rejections/N` counts the outer steps that have rejected it, if any.
+        It has the number of `members` and `bytes_sent`, and with `site` also `is_member`.
+
+        From the second step on it has this process's mean `step_seconds`, its `waiting_seconds` and
+        `bytes_between_nodes` so far, and `training_share`, the share of the time in which it has
+        not waited for other workers. `distance_to_average` is how far its weights were from the
+        last result of `average`, `averaged` or `steps`, over the norm of that result. It is
+        estimated from 16,000 weights.
+
+        For each worker N of the last average, `weight/N` is its weight, and `norm/N` the norm of
+        its pseudo-gradient, if the outer step has exchanged those. `rejections/N` counts the outer
+        steps that have rejected it, if any.
         """
         return _metrics.metrics(self._trainings)
 

@@ -19,7 +19,8 @@ from starling._base._errors import ConfigError, Error
 from starling._checkpoints._saved_state import KEY
 from starling._comm._terms import FrameworkReport, Term
 from starling._ddp._replicas import Replicas
-from starling._loop import _abandoned, _discovery, _initial_model, _training
+from starling._loop import _abandoned, _discovery, _initial_model, _named_optimizer, _training
+from starling._loop._closing_report import Measured, print_report
 from starling._loop._ddp_arguments import process_group_of
 from starling._loop._discovery import PendingTraining
 from starling._loop._joint_training import JointTraining
@@ -30,6 +31,7 @@ from starling._loop._stop import Stop
 from starling._loop._synchronous import SynchronousTraining
 from starling._loop._training import Training
 from starling._method import _checks
+from starling._method._step_clock import StepClock
 from starling._method.engine._schedule import read_choices
 from starling._method.engine._session import Session
 from starling._method.engine._tokens import checked_count
@@ -137,6 +139,7 @@ class Trainings:
         self.plain_all_reduce: PlainAllReduce | None = None
         self._join: Join | None = None
         self.stop = Stop(base)
+        self.clock = StepClock(base.parameters.device)
         self._waiting_profiler: _profile.Profiler | None = None
         self._unsynced_check = _checks.UnsyncedParameterCheck(self.model, _training.synchronized)
         self._hooks: list[RemovableHandle] = []
@@ -195,7 +198,10 @@ class Trainings:
             parameters.release_views()
 
     def _run_base(self) -> Training:
+        of_model = [other.base.optimizer for other in _open if other.model is self.model]
+        _named_optimizer.check(self.base, filter(None, of_model))
         training = Training(self.base)
+        training.stepper.clocks.append(self.clock)
         training.on_close(self._release)  # Whatever keeps a training thus keeps this set.
         self.started.append(training)
         self.first = training
@@ -204,7 +210,7 @@ class Trainings:
     def _begin_all_reduce(self) -> None:
         assert self.replicas is not None
         self.stages = Stages(Wrapper(self.replicas, self.base))
-        self.synchronous = SynchronousTraining(self.stages, self.options, self)
+        self.synchronous = SynchronousTraining(self.stages, self.options, self, self.clock)
         self.base.parameters.lay_out(self.facts.offsets)
         if self.stages.is_replayed or not self.stages.is_on_one_machine:
             if not why_weights_stay(self.base.parameters):
@@ -325,6 +331,7 @@ class Trainings:
 
     def _add(self, training: Training) -> None:
         training.on_close(functools.partial(self._remove, training))
+        training.stepper.clocks.append(self.clock)
         if self._has_run_forward:
             training.mode.note_forward()
         if self.replicas is not None and self.replicas.hook is not None:
@@ -639,6 +646,29 @@ class Trainings:
             return self.synchronous.bytes_sent
         return self._earlier_bytes + sum(one.session.bytes_sent for one in self.started)
 
+    def measured(self) -> Measured | None:
+        reading = self.clock.measured()
+        if reading is None:
+            return None
+        steps = self.clock.steps
+        distance = self.first.averager.distance_to_average() if self.first else None
+        if self.synchronous is not None or self.session.facts.workers_are_equal:
+            distance = 0
+        measured = Measured(steps, reading.seconds / steps, None, None, None, distance)
+        if self.synchronous is not None and not self.synchronous.stages.runs_hooks:
+            return measured
+        measured = measured._replace(bytes_between_nodes=reading.bytes_between_nodes)
+        if self.facts.is_elastic:  # Its agent sees the waits.
+            of_site = self.session.membership.metrics()
+            return measured._replace(
+                waiting_seconds=of_site.get("waiting_seconds"),
+                training_share=of_site.get("training_share"),
+            )
+        return measured._replace(
+            waiting_seconds=reading.waiting_seconds,
+            training_share=max(0, 1 - reading.waiting_seconds / reading.seconds),
+        )
+
     @property
     def has_local_steps(self) -> bool:
         if self.stages is not None:
@@ -654,6 +684,21 @@ class Trainings:
         return None if self.options.group is None else process_group_of(self.options.group)
 
     # The end.
+
+    def _report(self) -> None:
+        """Of several wrappers, which share the process's waits and bytes, the last one reports."""
+        if not (self.is_open and self.options.closing_report and self.base.mesh.is_first):
+            return
+        is_last = not any(
+            other.clock.steps for other in _open if other is not self and other.is_open
+        )
+        if is_last and not self.session.has_ended and (measured := self.measured()):
+            session = self.session
+            if self.options.site is not None:
+                print_report(measured, session.name_of(session.plan.worker), "sites")
+            else:
+                peers = "nodes" if self.facts.workers > 1 else None
+                print_report(measured, f"rank {session.mesh.rank}", peers)
 
     def __del__(self) -> None:
         if self.is_open and not sys.is_finalizing():
@@ -671,6 +716,8 @@ class Trainings:
 
     def close(self, wait: bool = True, at_exit: bool = False, is_end: bool = True) -> None:
         """Without `is_end`, another wrapper takes over or the script has crashed."""
+        if is_end:
+            self._report()
         with contextlib.ExitStack() as stack:
             if self.is_open and self._owns_base:
                 stack.callback(self.base.close, wait, is_between_steps=True)
@@ -681,6 +728,7 @@ class Trainings:
 
     def close_alone(self) -> list[EndReport]:
         """Ends what the script has dropped, without completing any exchange."""
+        self._report()
         self.is_open = False
         reports = []
         for training in reversed([*self.started]):
@@ -754,6 +802,7 @@ def _start_training(
     )
     _training.make_way_for(session)
     session.connect()
+    _named_optimizer.check(session, first.all_optimizers())
     training_class = JointTraining if isinstance(optimizer, OptimizerSet) else Training
     training = training_class(session, first.stages)
     if first._starts_from_mean and loaded is None:

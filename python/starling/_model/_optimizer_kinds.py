@@ -10,7 +10,6 @@ import torch
 _DECOUPLING_KEYS = "decoupled_weight_decay", "weight_decouple", "decouple", "adam_w_mode"
 # Without such a key, these add the decay to the gradient. Later optimizers decouple it.
 _COUPLED = re.compile("SGD|LARS|Adam(?!W)|RMSprop|Adagrad|Adadelta", re.IGNORECASE)
-_USUAL_OPTIMIZERS = "", "sgd", "adam", "adamw"  # A recipe has them only because it needs one.
 
 
 def _class_names(optimizer: torch.optim.Optimizer) -> list[str]:
@@ -21,10 +20,10 @@ def is_sgd(optimizer: torch.optim.Optimizer) -> bool:
     return any("SGD" in name for name in _class_names(optimizer))
 
 
-def stands_in_for(optimizer: torch.optim.Optimizer, name: str) -> bool:
-    """Whether a recipe with Starling's optimizer `name` keeps its point under this one."""
+def is_kind_of(optimizer: torch.optim.Optimizer, name: str) -> bool:
+    """Whether it makes the update of Starling's optimizer `name`, to judge by its classes."""
     class_names = " ".join(_class_names(optimizer)).lower()
-    return name in _USUAL_OPTIMIZERS or name.replace("_", "").removesuffix("w") in class_names
+    return name.replace("_", "").removesuffix("w") in class_names
 
 
 def name_implies_decoupled_decay(optimizer: torch.optim.Optimizer) -> bool:

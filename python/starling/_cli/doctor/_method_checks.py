@@ -62,7 +62,7 @@ def _make_optimizer(
     settings = {"mixing.timeout_seconds": _TIMEOUT_SECONDS, **shortened(recipe)}
     if inner is None:
         settings.update(_demonstration_optimizer(recipe))
-    return Optimizer(model, recipe, inner, set=settings)
+    return Optimizer(model, recipe, inner, set=settings, closing_report=False)
 
 
 def _weight_change(recipe: str, device: torch.device) -> torch.Tensor:

@@ -102,7 +102,13 @@ def train(
     module = _FixedGradients().to(device, setup.weight_type)
     settings = {**SETTINGS, "algorithm.config.bfloat16_state": setup.has_bfloat16_state}
     model = DataParallel(
-        module, method="auto", site=site, set=settings, offload=offload, lanes=setup.lanes
+        module,
+        method="auto",
+        site=site,
+        set=settings,
+        offload=offload,
+        lanes=setup.lanes,
+        closing_report=False,
     )
     with contextlib.closing(model):
         optimizer = torch.optim.AdamW(model.parameters(), _LEARNING_RATE)

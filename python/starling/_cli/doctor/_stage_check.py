@@ -68,7 +68,9 @@ def _train_with_ddp(device: torch.device) -> torch.Tensor:
 
 def _train_with_auto(device: torch.device, dtype: torch.dtype, offload: bool) -> _StagedRun:
     settings = {"faults": _histories.marked(_HISTORY), "mixing.timeout_seconds": TIMEOUT_SECONDS}
-    model = DataParallel(_model(device, dtype), method="auto", set=settings, offload=offload)
+    model = DataParallel(
+        _model(device, dtype), method="auto", set=settings, offload=offload, closing_report=False
+    )
     with contextlib.closing(model):
         train = training_loop(model, torch.optim.AdamW(model.parameters()), _ROWS)
         train(_EXACT_STEPS)

@@ -61,7 +61,14 @@ def _site_optimizer(
     inner = torch.optim.AdamW(model.parameters())  # Its moments give the rows their weights.
     settings = {**SETTINGS, "algorithm.config.fragments": _TIMED_FRAGMENTS}
     optimizer = Optimizer(
-        model, "auto", inner, set=settings, site=site, offload=offload, lanes=timed.lanes
+        model,
+        "auto",
+        inner,
+        set=settings,
+        site=site,
+        offload=offload,
+        lanes=timed.lanes,
+        closing_report=False,
     )
     with contextlib.closing(optimizer):
         yield optimizer

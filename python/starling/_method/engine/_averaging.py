@@ -20,6 +20,7 @@ from starling._method.plan import _engine_state
 from starling._model._constraints import look_constrained
 from starling._model._parameters import local
 
+_SAMPLED_WEIGHTS = 1 << 14
 _FEWEST_COMPRESSED = 1 << 13  # A model with fewer parameters is sent exactly on any link.
 _STALE_UNTIL_WARNING = 3
 
@@ -138,6 +139,12 @@ def _is_g_free(stepper: Stepper) -> bool:
     return not (parameters.has_new_gradients and has_values(parameters.g))
 
 
+def _sample(session: Session) -> torch.Tensor:
+    """Returns a copy of some evenly spread weights. An odd stride meets all columns of a matrix."""
+    x = session.parameters.x
+    return x[:: len(x) // _SAMPLED_WEIGHTS | 1].clone()
+
+
 class Averager:
     """Implements average() and averaged(), and holds the worker's own model during the latter."""
 
@@ -152,6 +159,14 @@ class Averager:
         self._evaluated_at = 0
         self._was_stale_at = -1
         self._stale_evaluations = 0
+        self._samples: tuple[torch.Tensor, torch.Tensor] | None = None  # before and after
+
+    def distance_to_average(self) -> float | None:
+        """Returns how far this worker was from the last average, over the norm of that."""
+        if self._samples is None:
+            return None
+        own, average = (sample.cpu().double() for sample in self._samples)
+        return 0.0 if own.equal(average) else float((own - average).norm() / average.norm())
 
     @property
     def kept(self) -> KeptAverage | None:
@@ -263,8 +278,12 @@ class Averager:
         stepper = self._stepper
         session = stepper.session
         with session.abort_on_error():
-            if with_weights:
+            if with_weights and terms.have_kept_average:
                 self._average_weights(terms)
+            elif with_weights:
+                own = _sample(session)
+                self._average_weights(terms)
+                self._samples = own, _sample(session)
             if terms.screens:
                 self.screen.average_buffers()
             else:

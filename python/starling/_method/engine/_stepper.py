@@ -13,7 +13,9 @@ from starling._base import _timeline, _warnings
 from starling._base._errors import RunError
 from starling._base.gpu._pieces import on_host
 from starling._comm._communicator import Call
+from starling._comm._totals import totals
 from starling._method._checks import DivergenceCheck, SameDataCheck
+from starling._method._step_clock import StepClock
 from starling._method.engine._rejections import RejectionHandler
 from starling._method.engine._session import Session
 from starling._method.engine._timetable import Timetable
@@ -98,6 +100,8 @@ class Stepper:
         # first one of an optimizer step counts here.
         self.steps = 0
         self._is_counted = False
+        self.clocks: list[StepClock] = []  # of the wrappers
+        self._site_bytes = 0
         self.current_iteration: Iteration | None = None
         self.timetable = Timetable(session) if facts.tunes_interval else None
         self._weighted_steps = 1  # Without idle steps, all workers make equally many.
@@ -208,6 +212,15 @@ class Stepper:
             self._is_counted = session.facts.defers_update
         if (session.facts.has_outer_step or self.tokens.are_taken) and session.engine.mixes():
             self._after_outer_step()
+        self._note_end_of_step()
+
+    def _note_end_of_step(self) -> None:
+        if self.session.facts.is_elastic:  # A site's messages pass no communicator of torch's.
+            sent = self.session.engine.bytes_sent()
+            totals.bytes_between_nodes += max(0, sent - self._site_bytes)
+            self._site_bytes = sent
+        for clock in self.clocks:
+            clock.end_step(self.steps)
 
     def _end_in_engine(self) -> None:
         with script_clock.running():  # The engine calls the optimizer.

@@ -37,6 +37,7 @@ class Options:
     run_name: str | None = None
     offload: bool | None = None
     lanes: int | str | None = None
+    closing_report: bool = True
     is_module: bool = False  # A DataParallel reports forward passes, and the model holds weights.
     gradients_only: bool = False  # The script's optimizers step by themselves, as with DDP.
     names_workers: bool = False  # The script has given group=, if only "process".
