@@ -6,7 +6,7 @@ A speed-up is over one worker. It is what a step is worth, over the step's time 
 
 The worth comes from real training of the task `text` in regime_tasks.py. PowerSGD has rank 4, and
 the gossip is Decent-DP's rule on the one-peer exponential graph. These two are written out here in
-PyTorch, and take the better of all-reduce's learning rate and half of that. The bfloat16 hook
+PyTorch, and take the best of 1/2, 1, 2 and 4 times all-reduce's learning rate. The bfloat16 hook
 counts as exact. Runs that --results holds are not repeated.
 
 The times come from the backend `sim`, for a GPT-2 of 85 M parameters on 10 Gbit/s. They leave out
@@ -35,7 +35,6 @@ from tests.peers.payoff.training import Task, configure_torch, evaluate
 
 _NODES = 16
 _RANK = 4
-_INTERVAL = 2  # which auto would choose for local steps
 _MODEL_BYTES = 4 * 85_155_072
 _GBPS = 10
 _PASSES_MS = 8e-6 * _MODEL_BYTES / _GBPS / 2
@@ -51,10 +50,6 @@ train {{ local_batch_size: 1 max_steps: 400 eval_every_steps: 0 }}
 _ALL_REDUCE = 'algorithm { name: "allreduce" }'
 _POWERSGD = f'algorithm {{ name: "powersgd" config {{ rank: {_RANK} start_step: 2 }} }}'
 _GOSSIP = 'algorithm { name: "gossip" } topology { name: "one_peer_exp" }'
-_LOCAL_STEPS = f"""
-algorithm {{ name: "overlapped_diloco" config {{ fragments: 16 }} }}
-mixing {{ compressor {{ name: "one_bit" }} every_steps: {_INTERVAL} }}
-"""
 
 Trainer = Callable[[Task, float, int], nn.Module]  # takes the learning rate and the seed
 
@@ -127,10 +122,9 @@ class _Losses:
         self._task = Text(args)
         self.baselines = Baselines(widths.REGIME_BASELINES, "text", self._task, args.seeds)
         self._lr = self.baselines.rate(_NODES, self._task.steps)
-        self._cell = runs.Cell("text", _NODES, _INTERVAL)
 
     def _loss(self, name: str, train: Trainer, lr: float, seed: int) -> float:
-        run = self._cell.run(f"{name} at {lr}", seed)
+        run = runs.Run("text", _NODES, 1, f"{name} at {lr}", seed)
         if run not in runs.read_records(self._args.results):
             loss = evaluate(self._task, train(self._task, lr, seed))
             with self._args.results.open("a") as file:
@@ -142,7 +136,8 @@ class _Losses:
 
     def of_peer(self, name: str, train: Trainer) -> float:
         seeds = self._args.seeds
-        lr = min(self._lr, self._lr / 2, key=lambda lr: self._loss(name, train, lr, seeds[0]))
+        rates = [factor * self._lr for factor in (0.5, 1, 2, 4)]
+        lr = min(rates, key=lambda lr: self._loss(name, train, lr, seeds[0]))
         return fmean(self._loss(name, train, lr, seed) for seed in seeds)
 
     def quantized(self, bits: int) -> float:
@@ -150,14 +145,6 @@ class _Losses:
             return widths.train_quantized(widths.Row("text", task, _NODES, lr, None), bits, seed)
 
         return fmean(self._loss(f"{bits} bits", train, self._lr, seed) for seed in self._args.seeds)
-
-    def local_steps(self) -> float:
-        method = "methods/slow_link"
-        seeds = self._args.seeds
-        self._task.rates = {_NODES: self._lr}
-        runs.train_missing({"text": self._task}, [self._cell], [method], seeds, self._args.results)
-        records = runs.read_records(self._args.results)
-        return fmean(records[self._cell.run(method, seed)]["loss"] for seed in seeds)
 
 
 def _starling(args: argparse.Namespace, folder: str, *words: str) -> str:
@@ -214,7 +201,6 @@ def main() -> None:
         "its bfloat16 hook": (losses.exact, _ALL_REDUCE + " mixing { precision: BF16 }"),
         "PowerSGD": (lambda: losses.of_peer("PowerSGD", _train_with_powersgd), _POWERSGD),
         "Decent-DP": (lambda: losses.of_peer("gossip", _train_with_gossip), _GOSSIP),
-        "local steps": (losses.local_steps, _LOCAL_STEPS),
     }
     print(f"{'':20}{'worth':>8}{'time':>8}{'speed-up':>10}")
     for name, (loss, config) in methods.items():
