@@ -68,7 +68,7 @@ class FailureTest(unittest.TestCase):
                     raise KeyboardInterrupt
 
         model = net()
-        optimizer = starling.Optimizer(model, "methods/d_adam", Interrupted(model.parameters(), 1))
+        optimizer = starling.Optimizer(model, "methods/gossip", Interrupted(model.parameters(), 1))
         if dist.get_rank() == 1:
             expected = self.assertRaises(KeyboardInterrupt)
         else:
