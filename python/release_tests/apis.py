@@ -95,6 +95,16 @@ def wrap(api: str, model: Any, optimizer: Any, method: str, **options: Any) -> L
     return Loop(model, own, own)
 
 
+class Muon(torch.optim.SGD):
+    """Passes for that optimizer, and also takes tensors that are no matrices."""
+
+
+def optimizer_class_for(method: object) -> type:
+    """Returns SGD, unless the method is a recipe that is named for another optimizer."""
+    named = {"accum_adam": starling.AccumAdamW, "d_adam": torch.optim.Adam, "muloco": Muon}
+    return next((named[end] for end in named if str(method).endswith(end)), torch.optim.SGD)
+
+
 def adamw(model: nn.Module, lr: float = 0.02) -> torch.optim.Optimizer:
     return torch.optim.AdamW(model.parameters(), lr, eps=1e-4)
 

@@ -17,6 +17,7 @@ import starling.lightning
 import torch
 import torch.distributed as dist
 import transformers
+from apis import optimizer_class_for
 from framework_jobs import as_under_torchrun
 from torch.distributed.device_mesh import DeviceMesh
 from torch.distributed.fsdp import fully_shard
@@ -29,7 +30,7 @@ _ROWS: Any = [{"labels": example} for example in _EXAMPLES]
 
 
 class _Module(lightning.LightningModule):
-    def __init__(self, optimizer_class: type = torch.optim.SGD) -> None:
+    def __init__(self, optimizer_class: type) -> None:
         super().__init__()
         self.net = net(dtype=torch.float32)
         self._optimizer_class = optimizer_class
@@ -96,7 +97,7 @@ def _in_trainer(module: _Module, options: dict[str, Any]) -> None:
         dataloader_pin_memory=False,
         disable_tqdm=True,
     )
-    if isinstance(optimizer := module.configure_optimizers(), starling.AccumAdamW):
+    if type(optimizer := module.configure_optimizers()) is not torch.optim.SGD:
         options["optimizer_cls_and_kwargs"] = type(optimizer), {"lr": optimizer.defaults["lr"]}
     trainer = starling.hf.Trainer(module, arguments, None, _ROWS, **options)
     trainer.remove_callback(transformers.PrinterCallback)
@@ -131,8 +132,7 @@ class Job:
         """Returns the trained model. FSDP2 shards it over `shards`, and Starling gets `options`."""
         as_under_torchrun()
         os.environ["LOCAL_RANK"] = str(dist.get_rank())
-        is_of_paper = str(self.method).endswith("gossip_accum_adam")
-        module = _Module(starling.AccumAdamW) if is_of_paper else _Module()
+        module = _Module(optimizer_class_for(self.method))
         if shards is not None:
             fully_shard(module, mesh=shards)
         _APIS[self.api](module, {"method": self.method, "set": self.settings, **options})

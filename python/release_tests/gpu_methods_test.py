@@ -18,7 +18,7 @@ import forked_job
 import starling
 import torch
 import torch.distributed as dist
-from apis import APIS, Centred, adamw, told, wrap
+from apis import APIS, Centred, adamw, optimizer_class_for, told, wrap
 from starling import _engine
 from starling._base.gpu import _device
 from starling._cli.doctor._method_checks import shortened
@@ -34,8 +34,8 @@ WITH_OWN_RULE = {"d2", "qg_dsgdm", "slowmo"}
 def trained(model, api, name, inner=True, **options):
     """Returns the own and the average model, after a resume in mid-run."""
     optimizer = torch.optim.SGD(model.parameters(), 0.02, 0.5) if inner else None
-    if name == "gossip_accum_adam":
-        optimizer = starling.AccumAdamW(model.parameters(), 0.02, window=3)
+    if inner and (named := optimizer_class_for(name)) is not torch.optim.SGD:
+        optimizer = named(model.parameters(), 0.02)
     options["set"] = {
         **shortened(f"methods/{name}"),
         **({} if inner else {"optimizer.config.lr": 0.1}),

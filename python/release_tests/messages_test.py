@@ -7,7 +7,7 @@ import unittest
 import starling
 import torch
 import torch.distributed as dist
-from apis import adamw, started, told, wrap
+from apis import Muon, adamw, started, told, wrap
 from site_jobs import sites
 from workers import assert_same, flat, loss, net, on, train
 
@@ -83,15 +83,11 @@ class MessagesTest(unittest.TestCase):
 
     @on(2)
     def test_a_recipe_that_is_made_for_its_optimizer_refuses_another(self):
-        class Muon(torch.optim.SGD):
-            pass
-
         for method, kinds, line in [
             ("gossip_accum_adam", [starling.AccumAdamW], None),
             ("muloco", [torch.optim.Adam], "torch.optim.Muon"),
             ("muloco", [Muon], None),
             ("muloco", [torch.optim.AdamW, Muon], None),
-            ("demo", [torch.optim.SGD], 'starling.Optimizer.*"sign_sgd"'),
             ("d_adam", [torch.optim.SGD], "torch.optim.AdamW"),
             ("d_adam", [torch.optim.AdamW], None),
         ]:
@@ -105,6 +101,12 @@ class MessagesTest(unittest.TestCase):
                     optimizer.step()
                 model.average()
             model.close()
+
+    @on(2)
+    def test_another_recipe_says_when_its_optimizer_is_replaced(self):
+        with told("starling.Optimizer"):
+            model = starling.DataParallel(net(), method="demo")
+            train(model, adamw(model), range(2))
 
     @on(2)
     def test_the_choice_of_auto_is_printed_once_for_a_model(self):

@@ -439,7 +439,8 @@ class WatchTest(unittest.TestCase):
                 loss(model, step, number).backward()
                 optimizer.step()
             expected[f"norm/{number}"] = float((flat(model) - flat(net(0))).norm())
-        self.assertEqual(metrics.keys() - expected.keys(), {"bytes_sent", "waiting_seconds"})
+        measured = {"bytes_sent", "bytes_between_nodes", "step_seconds", "waiting_seconds"}
+        self.assertEqual(metrics.keys() - expected.keys(), measured)
         self.assertGreater(min(metrics.values()), 0)
         for name, value in expected.items():
             self.assertAlmostEqual(metrics[name], value, msg=name)

@@ -3,6 +3,8 @@
 from typing import NamedTuple
 
 from starling._auto._report import print_message
+from starling._method._step_clock import StepClock
+from starling._method.engine._session import Session
 
 
 class Measured(NamedTuple):
@@ -14,6 +16,25 @@ class Measured(NamedTuple):
     training_share: float | None
     bytes_between_nodes: float | None
     distance_to_average: float | None
+
+    @classmethod
+    def of(
+        cls, clock: StepClock, session: Session, distance: float | None, sees_exchanges: bool
+    ) -> "Measured | None":
+        """Starling does not see the exchanges of a script's own communication hook."""
+        reading = clock.measured()
+        if reading is None:
+            return None
+        step_seconds = reading.seconds / clock.steps
+        if not sees_exchanges:
+            return cls(clock.steps, step_seconds, None, None, None, distance)
+        waiting: float | None = reading.waiting_seconds
+        share: float | None = max(0, 1 - reading.waiting_seconds / reading.seconds)
+        if session.facts.is_elastic:  # Its agent sees the waits.
+            of_site = session.membership.metrics()
+            waiting = of_site.get("waiting_seconds")
+            share = of_site.get("training_share")
+        return cls(clock.steps, step_seconds, waiting, share, reading.bytes_between_nodes, distance)
 
     def as_metrics(self) -> dict[str, float]:
         known = {name: value for name, value in self._asdict().items() if value is not None}
@@ -40,10 +61,12 @@ def _describe_models(distance: float | None) -> str:
     return f"Its model differed from the last average by {100 * distance:.2g} % of that one's norm."
 
 
-def print_report(measured: Measured, who: str, peers: str | None) -> None:
-    """`peers` is "nodes" or "sites", or None for a single worker."""
+def print_report(measured: Measured, session: Session) -> None:
+    is_site = session.options.site is not None
+    who = session.name_of(session.plan.worker) if is_site else f"rank {session.mesh.rank}"
+    peers = "sites" if is_site else "nodes"
     sentences = [f"A step has taken {_duration(measured.step_seconds)} in {who}."]
-    if peers is not None:
+    if is_site or session.facts.workers > 1:
         if measured.training_share is not None:
             waited = 100 * (1 - measured.training_share)
             sentences.append(f"It has waited for other workers for {waited:.0f} % of that time.")

@@ -1,9 +1,13 @@
-"""Refuses to run a method that is named for an optimizer with another one."""
+"""Refuses to run a method that is named for an optimizer with another one.
+
+A method whose optimizer torch lacks, and whose name promises none, only gets a warning.
+"""
 
 from collections.abc import Iterable
 
 import torch
 
+from starling._base import _warnings
 from starling._base._errors import ConfigError
 from starling._method.engine._session import Session
 from starling._model._optimizer_kinds import is_kind_of
@@ -28,13 +32,13 @@ def check(session: Session, of_model: Iterable[torch.optim.Optimizer]) -> None:
         return
     if any(is_kind_of(one, name) for one in [*optimizers_in(session.optimizer), *of_model]):
         return
-    line = _TORCH_LINES.get(
-        name.removesuffix("w"),
-        f'starling.Optimizer(model, method, set={{"optimizer.name": "{name}", '
-        '"optimizer.config.lr": ...}), which also takes the place of the wrapper',
-    )
-    with session.abort_on_error():
-        raise ConfigError(
-            f'this method is made for the optimizer "{name}", but the script\'s optimizer is '
-            f"{type(session.optimizer).__name__}. Write optimizer = {line}"
+    own = type(session.optimizer).__name__
+    mismatch = f'this method is made for the optimizer "{name}", but the script\'s is {own}'
+    if line := _TORCH_LINES.get(name.removesuffix("w")):
+        with session.abort_on_error():
+            raise ConfigError(f"{mismatch}. Write optimizer = {line}")
+    if session.mesh.is_first:
+        _warnings.warn(
+            f"{mismatch}, which takes its place. To run {name}, pass the model and the method to "
+            "starling.Optimizer, without a torch optimizer"
         )

@@ -647,27 +647,11 @@ class Trainings:
         return self._earlier_bytes + sum(one.session.bytes_sent for one in self.started)
 
     def measured(self) -> Measured | None:
-        reading = self.clock.measured()
-        if reading is None:
-            return None
-        steps = self.clock.steps
-        distance = self.first.averager.distance_to_average() if self.first else None
-        if self.synchronous is not None or self.session.facts.workers_are_equal:
-            distance = 0
-        measured = Measured(steps, reading.seconds / steps, None, None, None, distance)
-        if self.synchronous is not None and not self.synchronous.stages.runs_hooks:
-            return measured
-        measured = measured._replace(bytes_between_nodes=reading.bytes_between_nodes)
-        if self.facts.is_elastic:  # Its agent sees the waits.
-            of_site = self.session.membership.metrics()
-            return measured._replace(
-                waiting_seconds=of_site.get("waiting_seconds"),
-                training_share=of_site.get("training_share"),
-            )
-        return measured._replace(
-            waiting_seconds=reading.waiting_seconds,
-            training_share=max(0, 1 - reading.waiting_seconds / reading.seconds),
-        )
+        is_equal = self.synchronous is not None or self.session.facts.workers_are_equal
+        averager = None if is_equal or self.first is None else self.first.averager
+        distance = averager.distance_to_average() if averager else 0
+        sees_exchanges = self.synchronous is None or self.synchronous.stages.runs_hooks
+        return Measured.of(self.clock, self.session, distance, sees_exchanges)
 
     @property
     def has_local_steps(self) -> bool:
@@ -689,16 +673,9 @@ class Trainings:
         """Of several wrappers, which share the process's waits and bytes, the last one reports."""
         if not (self.is_open and self.options.closing_report and self.base.mesh.is_first):
             return
-        is_last = not any(
-            other.clock.steps for other in _open if other is not self and other.is_open
-        )
+        is_last = not any(one.is_open and one.clock.steps for one in _open if one is not self)
         if is_last and not self.session.has_ended and (measured := self.measured()):
-            session = self.session
-            if self.options.site is not None:
-                print_report(measured, session.name_of(session.plan.worker), "sites")
-            else:
-                peers = "nodes" if self.facts.workers > 1 else None
-                print_report(measured, f"rank {session.mesh.rank}", peers)
+            print_report(measured, self.session)
 
     def __del__(self) -> None:
         if self.is_open and not sys.is_finalizing():

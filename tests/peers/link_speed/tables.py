@@ -152,6 +152,8 @@ def prediction_table(results: Results) -> str:
 def _choice_text(choice: Json) -> str:
     if choice.get("delay"):
         method = f"interval {choice['every_steps']}, delay {choice['delay']}"
+    elif choice.get("bits"):
+        method = f"all-reduce in {choice['bits']} bits"
     else:
         method = "all-reduce in bfloat16" if choice.get("precision") else "all-reduce"
     return f"{choice.get('at_step', 0)}: {method}"
