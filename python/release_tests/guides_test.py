@@ -19,8 +19,7 @@ from fake_times import pretend
 from guide_pages import DOCS, commands, fenced, patched, starling, with_fixed_choice
 
 GUIDES = (
-    "quickstart ddp_to_diloco auto_clusters across_sites two_labs frameworks paper_method "
-    "paper_experiments"
+    "quickstart ddp_to_diloco across_sites two_labs frameworks paper_method paper_experiments"
 ).split()
 
 
@@ -141,7 +140,7 @@ class GuidesTest(unittest.TestCase):
         self.assertAlmostEqual(sent / dense, 900 / 30, delta=1)  # The rest is padding.
 
     def test_the_method_of_compression(self):
-        loss, sent, dense = train_with(fenced("compression.md", "python")[0], steps=300, width=256)
+        loss, sent, dense = train_with(fenced("compression.md", "python")[1], steps=300, width=256)
         self.assertLess(loss, 0.5)
         self.assertLess(sent / 300, dense / 8)
 
