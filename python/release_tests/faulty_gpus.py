@@ -104,13 +104,6 @@ class WaitsMissCopiesBehindAKernel(Defect):
         return move(tensor, *arguments, **options)
 
 
-class FloorIsCeiling(Defect):
-    """Rounding down goes up."""
-
-    def on_floor(self, floor: _Function, tensor: Tensor) -> Any:
-        return tensor.ceil() if tensor.is_cuda else floor(tensor)
-
-
 class SumsAreOneUnitOff(Defect):
     """torch.add's float32 result is one unit in the last place too small."""
 

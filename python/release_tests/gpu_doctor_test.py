@@ -20,6 +20,7 @@ import gpus
 import faulty_gpus
 import torch
 import torch.distributed as dist
+from starling._base._hadamard_codec import HadamardCodec
 from starling._cli import _gpu_doctor
 from starling._cli.doctor import _auto_checks, _partner, _report, _site_run, _sync_timing
 from starling._cli.doctor._loopback import Loopback
@@ -144,7 +145,12 @@ class FaultyGpuTest(unittest.TestCase):
 
     @on(1)
     def test_an_average_that_is_biased_or_differs_between_the_sites(self):
-        with faulty_gpus.FloorIsCeiling():
+        encode = HadamardCodec.encode
+
+        def encode_double(codec, tensors, values, seed):
+            return encode(codec, tensors, 2 * values, seed)
+
+        with mock.patch.object(HadamardCodec, "encode", encode_double):
             (biased,) = verdicts("compressed_average")
         self.assertRegex(biased, "^failed: .* from the exact average")
         with faulty_gpus.SumsAreOneUnitOff():
