@@ -83,6 +83,9 @@ class ClosingReportTest(unittest.TestCase):
         self.assertGreater(expected, 0)
         self.assertAlmostEqual(model.metrics()["distance_to_average"], expected, places=12)
         self.assertEqual(trained("auto").metrics()["distance_to_average"], 0)
+        after_outer_step = trained("diloco", set={"mixing.every_steps": 3})
+        after_outer_step.average()
+        self.assertEqual(after_outer_step.metrics()["distance_to_average"], 0)
 
     @on(2)
     def test_times_are_those_of_the_steps_after_the_first(self):

@@ -55,7 +55,7 @@ def _size(count: float) -> str:
 
 def _describe_models(distance: float | None) -> str:
     if distance is None:
-        return "The workers' models were never averaged, so their distance is unknown."
+        return "No average has measured how far the workers' models differed."
     if distance == 0:
         return "The workers' models were equal."
     return f"Its model differed from the last average by {100 * distance:.2g} % of that one's norm."

@@ -284,6 +284,9 @@ class Averager:
                 own = _sample(session)
                 self._average_weights(terms)
                 self._samples = own, _sample(session)
+            elif terms.are_equal:
+                own = _sample(session)
+                self._samples = own, own
             if terms.screens:
                 self.screen.average_buffers()
             else:
