@@ -103,7 +103,10 @@ class LimitsTest(unittest.TestCase):
         cluster = "--cluster=t4_infiniband"
         for words, message in [
             (["describe", "topology", "ring", "--workers=1025"], "at most 1024"),
-            (["describe", "partition", "iid", "--dataset=no_data", "--workers=99999"], "at most 65536"),
+            (
+                ["describe", "partition", "iid", "--dataset=no_data", "--workers=99999"],
+                "at most 65536",
+            ),
             (["predict", cluster, "--workers=2049"], "predict takes up to 2048"),
             (["predict", cluster, "--sweep", "nodes=2:8000"], "predict takes up to 2048"),
             (["advise", cluster, "--auto", "--workers=100000000"], "at most 65536"),

@@ -258,7 +258,7 @@ class ProcessGroupCommunicator(Communicator):
         )
         self._peers.update(worker for worker, _ in receives + sends)
         remote = self._mesh.remote_workers
-        totals.bytes_between_nodes += sum(len(sent) for to, sent in outgoing if to in remote)
+        totals.add_bytes(sum(len(sent) for to, sent in outgoing if to in remote))
         post = self._post_on_host if self._is_gloo else self._post_in_batches
         exchange.works = post(incoming, outgoing)
         if _timeline.recording is not None:
@@ -593,7 +593,7 @@ class ProcessGroupCommunicator(Communicator):
         if remote and not values.is_sparse:
             members = len(others) + 1
             in_ring = 2 * len(others) * values.numel() * values.element_size() // members
-            totals.bytes_between_nodes += in_ring // (members - remote)
+            totals.add_bytes(in_ring // (members - remote))
 
     def _register(self, exchange: _Exchange) -> int:
         if self._script_groups is not None and self._timeouts is not None:

@@ -20,6 +20,9 @@ class Totals:
         self._waiting_ms = 0.0
         self._pending: collections.deque[tuple[Instant, Instant]] = collections.deque()
 
+    def add_bytes(self, between_nodes: int) -> None:
+        self.bytes_between_nodes += between_nodes
+
     def time_waits_on(self, device: torch.device) -> None:
         self._device = device
 

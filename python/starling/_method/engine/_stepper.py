@@ -217,7 +217,7 @@ class Stepper:
     def _note_end_of_step(self) -> None:
         if self.session.facts.is_elastic:  # A site's messages pass no communicator of torch's.
             sent = self.session.engine.bytes_sent()
-            totals.bytes_between_nodes += max(0, sent - self._site_bytes)
+            totals.add_bytes(max(0, sent - self._site_bytes))
             self._site_bytes = sent
         for clock in self.clocks:
             clock.end_step(self.steps)
