@@ -97,8 +97,8 @@ def _in_trainer(module: _Module, options: dict[str, Any]) -> None:
         dataloader_pin_memory=False,
         disable_tqdm=True,
     )
-    if type(optimizer := module.configure_optimizers()) is not torch.optim.SGD:
-        options["optimizer_cls_and_kwargs"] = type(optimizer), {"lr": optimizer.defaults["lr"]}
+    if (named := optimizer_class_for(options["method"])) is not torch.optim.SGD:
+        options["optimizer_cls_and_kwargs"] = named, {"lr": 0.02}
     trainer = starling.hf.Trainer(module, arguments, None, _ROWS, **options)
     trainer.remove_callback(transformers.PrinterCallback)
     trainer.train()
