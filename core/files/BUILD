@@ -74,6 +74,6 @@ starling_library(name = "names", deps = [":plain_text"])
 
 starling_test(name = "names_test", deps = [":names"])
 
-starling_library(name = "table", deps = [":plain_text"])
+starling_library(name = "table", deps = [":mapped_file", ":plain_text"])
 
 starling_test(name = "table_test", deps = [":table"])

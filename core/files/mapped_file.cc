@@ -30,6 +30,14 @@ absl::StatusOr<std::unique_ptr<MappedFile>> MappedFile::Open(const std::string& 
       new MappedFile({static_cast<const char*>(bytes), static_cast<size_t>(facts.st_size)}));
 }
 
+void MappedFile::Release(absl::string_view part) const {
+  const size_t page = sysconf(_SC_PAGESIZE);
+  const size_t offset = part.data() - bytes_.data();
+  const size_t begin = offset / page * page;
+  const size_t end = (offset + part.size()) / page * page;
+  madvise(const_cast<char*>(bytes_.data()) + begin, end - begin, MADV_DONTNEED);
+}
+
 MappedFile::~MappedFile() {
   if (!bytes_.empty()) munmap(const_cast<char*>(bytes_.data()), bytes_.size());
 }

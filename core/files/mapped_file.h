@@ -24,6 +24,10 @@ class MappedFile {
   // what this process sees, but not the file.
   absl::string_view bytes() const { return bytes_; }
 
+  // Takes the pages that end inside `part` of the bytes out of the process's memory. They are read
+  // again when they are used, so what was written to them is lost.
+  void Release(absl::string_view part) const;
+
  private:
   explicit MappedFile(absl::string_view bytes) : bytes_(bytes) {}
 

@@ -2,6 +2,7 @@
 
 #include <sys/sysinfo.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <fstream>
 #include <string>
@@ -32,6 +33,16 @@ TEST(MappedFileTest, WritingChangesNoFile) {
   const_cast<char*>((*first)->bytes().data())[1] = 'x';
   EXPECT_EQ((*first)->bytes(), "axc");
   EXPECT_EQ((*second)->bytes(), "abc");
+}
+
+TEST(MappedFileTest, ReleasedPagesAreReadAgain) {
+  const std::string path = NewDirectory() + "/file";
+  std::ofstream(path) << std::string(1 << 20, 'a');
+  const auto file = MappedFile::Open(path).value();
+  const absl::string_view bytes = file->bytes();
+  std::fill_n(const_cast<char*>(bytes.data()), bytes.size(), 'x');
+  file->Release(bytes.substr(1, 1 << 19));
+  EXPECT_EQ(bytes.find('x'), 1 << 19);
 }
 
 TEST(MappedFileTest, MayBeLargerThanMemory) {

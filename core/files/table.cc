@@ -1,6 +1,7 @@
 #include "core/files/table.h"
 
 #include <algorithm>
+#include <charconv>
 #include <cmath>
 #include <map>
 
@@ -116,9 +117,10 @@ bool LooksLikeNumber(absl::string_view cell) {
          std::isfinite(value);
 }
 
-absl::StatusOr<TableReader> TableReader::Open(absl::string_view text) {
+absl::StatusOr<TableReader> TableReader::Open(absl::string_view text, const MappedFile* file) {
   if (IsUtf16(text)) return absl::InvalidArgumentError("it is a table in UTF-16; save it as UTF-8");
   TableReader reader(WithoutByteOrderMark(text));
+  reader.file_ = file;
   const absl::string_view first = reader.rest_.substr(0, reader.rest_.find_first_of("\r\n"));
   if (first.size() == 5 && absl::StartsWith(first, "sep=")) {
     reader.separator_ = first[4];
@@ -243,8 +245,17 @@ bool TableReader::Next(std::vector<std::string>* cells) {
   return true;
 }
 
+void TableReader::ReleaseReadRows() {
+  constexpr size_t kBytesAtOnce = 1 << 20;
+  const absl::string_view read(unreleased_, rest_.data() - unreleased_);
+  if (file_ == nullptr || read.size() < kBytesAtOnce) return;
+  file_->Release(read);
+  unreleased_ = rest_.data();
+}
+
 bool TableReader::TakeRow(Row* cells) {
   if (rest_.empty()) return false;
+  ReleaseReadRows();
   line_ = next_line_;
   may_be_comment_ =
       StartsComment(rest_.substr(std::min(rest_.find_first_not_of(' '), rest_.size())));
@@ -330,6 +341,11 @@ absl::StatusOr<double> TableReader::Number(const std::string& cell) const {
     return absl::InvalidArgumentError(absl::StrCat("is \"", cell, "\", which ", what));
   };
   if (cell.empty()) return absl::InvalidArgumentError("is empty");
+  double value = 0;
+  // Nearly all cells are plain numbers, which need none of the rules below.
+  const char* const end = cell.data() + cell.size();
+  const auto [parsed, error] = std::from_chars(cell.data(), end, value);
+  if (!has_commas_ && parsed == end && error == std::errc() && std::isfinite(value)) return value;
   std::string text = WithoutThousands(cell);
   if (absl::StartsWith(text, kMinusSign)) text.replace(0, kMinusSign.size(), "-");
   const size_t comma = text.find(',');
@@ -343,7 +359,6 @@ absl::StatusOr<double> TableReader::Number(const std::string& cell) const {
         "may mean 1.234 or 1234, because other numbers have decimal commas; save the table with "
         "decimal points, and with nothing between thousands");
   }
-  double value = 0;
   if (absl::SimpleAtod(text, &value) && std::isfinite(value)) return value;
   return wrong("is no number such as 1234.5");
 }

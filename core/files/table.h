@@ -12,6 +12,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "core/files/mapped_file.h"
 
 namespace starling {
 
@@ -27,8 +28,8 @@ namespace starling {
 class TableReader {
  public:
   // `text` must live as long as the reader. INVALID_ARGUMENT if it is UTF-16, or with the line if a
-  // quote is not closed.
-  static absl::StatusOr<TableReader> Open(absl::string_view text);
+  // quote is not closed. If `text` lies in a `file`, the rows that have been read take no memory.
+  static absl::StatusOr<TableReader> Open(absl::string_view text, const MappedFile* file = nullptr);
 
   // The same for a table that Starling wrote. Commas separate, cells keep their blanks, and only
   // empty lines are passed over.
@@ -59,7 +60,8 @@ class TableReader {
  private:
   using Row = std::vector<std::string>;
 
-  explicit TableReader(absl::string_view text) : rest_(text) {}
+  explicit TableReader(absl::string_view text) : rest_(text), unreleased_(text.data()) {}
+  void ReleaseReadRows();
   bool TakeRow(Row* cells);
   bool TakeCell(std::string* cell);
   void TakeQuoted(std::string* cell);
@@ -70,6 +72,8 @@ class TableReader {
   bool IsNoRow(const Row& cells) const;
 
   absl::string_view rest_;
+  const MappedFile* file_ = nullptr;
+  const char* unreleased_;
   bool exact_ = false;
   char separator_ = ',';
   size_t usual_cells_ = 0;     // of the first rows

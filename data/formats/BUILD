@@ -2,6 +2,8 @@ load("//core:library.bzl", "embedded_texts", "starling_library", "starling_test"
 
 package(default_visibility = ["//:__subpackages__"])
 
+starling_library(name = "growing_array", srcs = [])
+
 starling_library(
     name = "gzip_reader",
     deps = ["//core:status", "//core/files:names", "//third_party/zlib"],
@@ -65,7 +67,13 @@ starling_library(name = "table_titles", deps = ["//core/files:table"])
 
 starling_library(
     name = "table_columns",
-    deps = [":table_titles", "//core:buffer", "//core:status", "//core/files:table"],
+    deps = [
+        ":table_titles",
+        "//core:buffer",
+        "//core:status",
+        "//core/files:mapped_file",
+        "//core/files:table",
+    ],
 )
 
 starling_test(name = "table_columns_test", deps = [":table_columns", "//core:buffer"])

@@ -178,13 +178,16 @@ absl::StatusOr<ShapedBuffer> ArrayStore::FromSafetensors(const std::string& path
 
 absl::StatusOr<const ArrayStore::Table*> ArrayStore::OpenTable(const std::string& path) {
   if (const auto found = tables_.find(path); found != tables_.end()) return &found->second;
-  Table table;
+  std::unique_ptr<MappedFile> file;
+  auto unpacked = std::make_unique<std::string>();
   if (absl::EndsWithIgnoreCase(path, ".gz")) {
-    ASSIGN_OR_RETURN(table.unpacked, ReadUnpacked(path));
+    ASSIGN_OR_RETURN(*unpacked, ReadUnpacked(path));
   } else {
-    ASSIGN_OR_RETURN(table.file, MappedFile::Open(path));
+    ASSIGN_OR_RETURN(file, MappedFile::Open(path));
   }
-  ASSIGN_OR_RETURN(table.numbers, NumberTable::Read(path, table.text()));
+  ASSIGN_OR_RETURN(NumberTable numbers,
+                   NumberTable::Read(path, file ? file->bytes() : *unpacked, file.get()));
+  Table table = {std::move(file), std::move(unpacked), std::move(numbers)};
   notes_.insert(notes_.end(), table.numbers.notes().begin(), table.numbers.notes().end());
   if (totals_row_.empty()) totals_row_ = table.numbers.totals_row();
   return &tables_.emplace(path, std::move(table)).first->second;
@@ -194,7 +197,7 @@ absl::StatusOr<std::vector<std::string>> ArrayStore::Words(absl::string_view pla
   const Address address = AddressOf(place);
   if (!address.is_table()) return std::vector<std::string>();
   ASSIGN_OR_RETURN(const Table* table, OpenTable(PathOf(address.file)));
-  return table->numbers.Words(address.name, table->text());
+  return table->numbers.Words(address.name);
 }
 
 absl::StatusOr<ShapedBuffer> ArrayStore::FromTable(const std::string& path,

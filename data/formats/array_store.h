@@ -46,16 +46,14 @@ class ArrayStore {
   // The names of the columns that were read as ranges, such as "a..z", by the range.
   const std::map<std::string, std::string>& ranges() const { return ranges_; }
 
-  // Frees the tables, which are kept whole so that each is read once. Arrays from them stay.
+  // Closes the files of the tables. Arrays from them stay.
   void CloseTables() { tables_.clear(); }
 
  private:
   struct Table {
     std::unique_ptr<MappedFile> file;
-    std::string unpacked;  // if the file is gzipped
+    std::unique_ptr<const std::string> unpacked;  // in its place, if it is gzipped
     NumberTable numbers;
-
-    absl::string_view text() const { return file ? file->bytes() : unpacked; }
   };
 
   std::string PathOf(const std::string& file) const;

@@ -140,4 +140,15 @@ absl::Status ReadUnpackedLines(const std::string& path,
   return absl::OkStatus();
 }
 
+UnpackedTextBuffer::int_type UnpackedTextBuffer::underflow() {
+  if (!status_.ok()) return traits_type::eof();
+  const bool is_first = file_.total() == 0;
+  chunk_.clear();
+  status_ = AppendChunk(&file_, &chunk_).status();
+  if (is_first) status_.Update(CheckIsUnpacked(path_, chunk_));
+  if (!status_.ok() || chunk_.empty()) return traits_type::eof();
+  setg(chunk_.data(), chunk_.data(), chunk_.data() + chunk_.size());
+  return traits_type::to_int_type(chunk_[0]);
+}
+
 }  // namespace starling

@@ -3,6 +3,7 @@
 #define DATA_FORMATS_GZIP_READER_H_
 
 #include <cstdint>
+#include <streambuf>
 #include <string>
 
 #include "absl/functional/function_ref.h"
@@ -49,6 +50,23 @@ absl::StatusOr<std::string> ReadUnpackedText(const std::string& path);
 // Gives the same text to `take` in pieces of whole lines, so that it is never in memory at once.
 absl::Status ReadUnpackedLines(const std::string& path,
                                absl::FunctionRef<absl::Status(absl::string_view)> take);
+
+// The same text for a parser that reads a std::istream. After an error the text ends early.
+class UnpackedTextBuffer final : public std::streambuf {
+ public:
+  explicit UnpackedTextBuffer(const std::string& path)
+      : path_(path), file_(path), status_(file_.OpenStatus()) {}
+
+  const absl::Status& status() const { return status_; }
+
+ private:
+  int_type underflow() override;
+
+  const std::string path_;
+  GzipReader file_;
+  absl::Status status_;
+  std::string chunk_;
+};
 
 }  // namespace starling
 

@@ -82,27 +82,34 @@ bool MayBeExample(const Row& header) {
   return !counts && 2 * numbers >= header.size();
 }
 
-// Returns whether the last row has the sums of the rows above it in at least half of the columns
-// whose sum tells anything.
-bool EndsWithTotals(const std::vector<double>& numbers, size_t columns) {
-  if (numbers.size() < 4 * columns) return false;
-  const size_t last = numbers.size() - columns;
-  std::vector<double> sums(columns);
-  std::vector<int64_t> terms(columns);
-  for (size_t row = 0; row < last; row += columns) {
-    for (size_t i = 0; i < columns; ++i) {
-      sums[i] += numbers[row + i];
-      terms[i] += numbers[row + i] != 0 ? 1 : 0;
+// Sums up the columns of all rows but the last.
+class ColumnSums {
+ public:
+  explicit ColumnSums(size_t columns) : last_(columns), sums_(columns), terms_(columns) {}
+
+  void Add(size_t column, double number) {
+    const double above = std::exchange(last_[column], number);
+    sums_[column] += above;
+    terms_[column] += above != 0 ? 1 : 0;
+  }
+
+  // Returns whether the last row has these sums in at least half of the columns whose sum tells
+  // anything.
+  bool EndWithTotals() const {
+    size_t telling = 0, totals = 0;
+    for (size_t i = 0; i < sums_.size(); ++i) {
+      if (terms_[i] < 3 || sums_[i] == 0) continue;
+      ++telling;
+      if (std::abs(last_[i] - sums_[i]) <= 1e-4 * std::abs(sums_[i])) ++totals;
     }
+    return totals >= std::min<size_t>(2, sums_.size()) && 2 * totals >= telling;
   }
-  size_t telling = 0, totals = 0;
-  for (size_t i = 0; i < columns; ++i) {
-    if (terms[i] < 3 || sums[i] == 0) continue;
-    ++telling;
-    if (std::abs(numbers[last + i] - sums[i]) <= 1e-4 * std::abs(sums[i])) ++totals;
-  }
-  return totals >= std::min<size_t>(2, columns) && 2 * totals >= telling;
-}
+
+ private:
+  std::vector<double> last_;
+  std::vector<double> sums_;
+  std::vector<int64_t> terms_;  // that are not zero
+};
 
 // Returns the place of the column `name`. If no column is spelled exactly so, capitals, blanks and
 // the '#' with which numpy begins a header do not count.
@@ -148,16 +155,18 @@ absl::StatusOr<std::vector<size_t>> PlacesOf(const Row& names, const std::string
 
 }  // namespace
 
-absl::StatusOr<NumberTable> NumberTable::Read(const std::string& path, absl::string_view text) {
-  auto reader = TableReader::Open(text);
+absl::StatusOr<NumberTable> NumberTable::Read(const std::string& path, absl::string_view text,
+                                              const MappedFile* file) {
+  auto reader = TableReader::Open(text, file);
   RETURN_IF_ERROR(WithContext(reader.status(), path));
-  NumberTable table;
+  NumberTable table(*reader);
+  table.path_ = path;
   table.title_ = TitleOf(*reader);
-  std::string untitled;
   if (const TableTitle& title = table.title_; title.last_line > 0 && !title.may_be_header) {
-    untitled = WithoutTableTitle(text, title);
-    reader = TableReader::Open(untitled);
+    table.untitled_ = std::make_unique<std::string>(WithoutTableTitle(text, title));
+    reader = TableReader::Open(*table.untitled_);
     RETURN_IF_ERROR(WithContext(reader.status(), path));
+    table.examples_ = *reader;
     table.notes_.push_back(absl::StrCat(
         path, ":", title.first_line, ": this line is taken for a title",
         title.last_line > title.first_line ? absl::StrCat(" that ends in line ", title.last_line)
@@ -166,63 +175,66 @@ absl::StatusOr<NumberTable> NumberTable::Read(const std::string& path, absl::str
   }
   Row cells;
   if (!reader->Next(&cells)) return absl::InvalidArgumentError(absl::StrCat(path, " is empty"));
-  const auto about_line = [&](const auto&... what) {
-    return absl::StrCat(path, ":", reader->line(), ": ", what...);
-  };
+  const std::string line = absl::StrCat(path, ":", reader->line(), ": ");
 
-  const Row counted = CountedNames(cells.size());
-  const bool has_names = !IsExample(cells, *reader);
-  if (cells.size() > 1 && cells == counted) {
+  table.names_ = CountedNames(cells.size());
+  if (cells.size() > 1 && cells == table.names_) {
     return absl::InvalidArgumentError(
-        about_line(absl::StrJoin(cells, ","),
-                   " may be an example or the columns' names; give them names, such as x0"));
+        absl::StrCat(line, absl::StrJoin(cells, ","),
+                     " may be an example or the columns' names; give them names, such as x0"));
   }
-  table.path_ = path;
-  table.header_line_ = has_names ? reader->line() : 0;
-  table.names_ = has_names ? cells : counted;
-  table.problems_.resize(cells.size());
-  if (has_names && MayBeExample(cells)) {
-    table.notes_.push_back(
-        about_line("this line is taken for the columns' names, not for an example"));
+  if (!IsExample(cells, *reader)) {
+    table.examples_ = *reader;
+    table.header_line_ = reader->line();
+    table.names_ = cells;
+    if (MayBeExample(cells)) {
+      table.notes_.push_back(line +
+                             "this line is taken for the columns' names, not for an example");
+    }
   }
-  const int64_t first_line = reader->line();
-  int64_t last_line = reader->last_line(), last_row = 0, skipped = 0, first_skipped = 0;
-  for (bool more = !has_names || reader->Next(&cells); more; more = reader->Next(&cells)) {
-    if (cells.size() != table.names_.size()) {
-      const bool may_be_title = table.names_.size() == 1 && table.numbers_.empty();
+  RETURN_IF_ERROR(table.SurveyExamples(reader->line(), reader->last_line()));
+  return table;
+}
+
+// Counts the examples, and finds their problems. The table's first row has the given lines.
+absl::Status NumberTable::SurveyExamples(int64_t first_line, int64_t last_line) {
+  TableReader reader = examples_;
+  const auto about_line = [&](const auto&... what) {
+    return absl::StrCat(path_, ":", reader.line(), ": ", what...);
+  };
+  problems_.resize(names_.size());
+  ColumnSums sums(names_.size());
+  int64_t last_row = 0, skipped = 0, first_skipped = 0;
+  for (Row cells; reader.Next(&cells); ++rows_) {
+    if (cells.size() != names_.size()) {
+      const bool may_be_title = names_.size() == 1 && rows_ == 0;
       return absl::InvalidArgumentError(about_line(
-          "there are ", cells.size(), " cells, but ", table.names_.size(), " columns",
+          "there are ", cells.size(), " cells, but ", names_.size(), " columns",
           may_be_title ? absl::StrCat("; if line ", first_line, " is a title, begin it with #")
                        : ""));
     }
-    if (reader->line() > last_line + 1) {
+    if (reader.line() > last_line + 1) {
       if (skipped == 0) first_skipped = last_line + 1;
-      skipped += reader->line() - last_line - 1;
+      skipped += reader.line() - last_line - 1;
     }
-    last_row = reader->line();
-    last_line = reader->last_line();
+    last_row = reader.line();
+    last_line = reader.last_line();
     for (size_t i = 0; i < cells.size(); ++i) {
-      double& number = table.numbers_.emplace_back(0);
-      if (!table.problems_[i].empty()) continue;
-      const auto read = NumberIn(*reader, cells[i]);
-      if (read.ok()) {
-        number = *read;
-      } else {
-        table.problems_[i] =
-            about_line("column \"", table.names_[i], "\" ", read.status().message());
+      const absl::StatusOr<double> number = problems_[i].empty() ? NumberIn(reader, cells[i]) : 0;
+      if (!number.ok()) {
+        problems_[i] = about_line("column \"", names_[i], "\" ", number.status().message());
       }
+      sums.Add(i, number.value_or(0));
     }
   }
-  if (!reader->doubt().empty()) table.notes_.push_back(absl::StrCat(path, ": ", reader->doubt()));
+  if (!reader.doubt().empty()) notes_.push_back(absl::StrCat(path_, ": ", reader.doubt()));
   if (skipped > 0) {
-    table.notes_.push_back(absl::StrCat(
-        path, ":", first_skipped, ": this line is empty or a comment, and gives no example",
+    notes_.push_back(absl::StrCat(
+        path_, ":", first_skipped, ": this line is empty or a comment, and gives no example",
         skipped > 1 ? absl::StrCat("; the same holds for ", skipped - 1, " more") : ""));
   }
-  if (EndsWithTotals(table.numbers_, table.names_.size())) {
-    table.totals_row_ = absl::StrCat(path, ":", last_row);
-  }
-  return table;
+  if (sums.EndWithTotals()) totals_row_ = absl::StrCat(path_, ":", last_row);
+  return absl::OkStatus();
 }
 
 absl::StatusOr<std::vector<size_t>> NumberTable::Select(const std::string& selection) const {
@@ -251,21 +263,14 @@ absl::StatusOr<std::vector<size_t>> NumberTable::Select(const std::string& selec
   return absl::InvalidArgumentError(message);
 }
 
-absl::StatusOr<std::vector<std::string>> NumberTable::Words(const std::string& selection,
-                                                            absl::string_view text) const {
+absl::StatusOr<std::vector<std::string>> NumberTable::Words(const std::string& selection) const {
   ASSIGN_OR_RETURN(const std::vector<size_t> places, Select(selection));
   Row words;
   if (places.size() > 1 || problems_[places[0]].empty()) return words;
-  std::string untitled;
-  if (title_.last_line > 0 && !title_.may_be_header) {
-    untitled = WithoutTableTitle(text, title_);
-    text = untitled;
-  }
-  ASSIGN_OR_RETURN(TableReader reader, TableReader::Open(text));
+  TableReader reader = examples_;
   size_t numbers = 0;
   absl::Status missing;
   for (Row cells; reader.Next(&cells);) {
-    if (reader.line() == header_line_) continue;
     const std::string& word = words.emplace_back(cells[places[0]]);
     if (LooksLikeNumber(word) || NumberIn(reader, word).ok()) ++numbers;
     if (!missing.ok() || !IsMissing(word)) continue;
@@ -285,23 +290,28 @@ absl::StatusOr<NumberTable::Columns> NumberTable::Take(const std::string& select
   for (size_t place : *places) {
     if (!problems_[place].empty()) return absl::InvalidArgumentError(problems_[place]);
   }
-  const auto rows = static_cast<int64_t>(numbers_.size() / names_.size());
   const auto width = static_cast<int64_t>(places->size());
   Columns columns;
   for (const size_t place : *places) columns.names.push_back(names_[place]);
-  columns.shape = {rows};
+  columns.shape = {rows_};
   if (width > 1) columns.shape.push_back(width);
-  columns.values = Arena(rows * width, type);
+  columns.values = Arena(rows_ * width, type);
   const auto fill = [&](auto to) {
-    auto next = to.begin();
-    for (size_t row = 0; row < numbers_.size(); row += names_.size()) {
-      for (size_t place : *places) *next++ = numbers_[row + place];
+    TableReader reader = examples_;
+    Row cells;
+    for (auto next = to.begin(); next != to.end();) {
+      if (!reader.Next(&cells) || cells.size() != names_.size()) return false;
+      for (size_t place : *places) {
+        const absl::StatusOr<double> number = NumberIn(reader, cells[place]);
+        if (!number.ok()) return false;
+        *next++ = *number;
+      }
     }
+    return true;
   };
-  if (type == DType::kF64) {
-    fill(columns.values.buffer().as<double>());
-  } else {
-    fill(columns.values.buffer().as<float>());
+  const Buffer values = columns.values.buffer();
+  if (!(type == DType::kF64 ? fill(values.as<double>()) : fill(values.as<float>()))) {
+    return absl::DataLossError(absl::StrCat(path_, " has changed while it was read"));
   }
   return columns;
 }

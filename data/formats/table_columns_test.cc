@@ -111,7 +111,7 @@ TEST(TableColumnsTest, ATitleMayStandAboveATableWithoutHeader) {
   Expect("mass,,\n5,6,7\n8,9,10\n", "mass", {2}, {5, 8});
   const std::string text = "Birds\ncrow,1\nowl,2\ncrow,x\n";
   const NumberTable table = NumberTable::Read("t.csv", text).value();
-  EXPECT_THAT(table.Words("0", text).value(), ElementsAre("crow", "owl", "crow"));
+  EXPECT_THAT(table.Words("0").value(), ElementsAre("crow", "owl", "crow"));
   EXPECT_THAT(table.notes(),
               ElementsAre("t.csv:1: this line is taken for a title, and gives no example"));
   EXPECT_THAT(Error(text, "1"), HasSubstr("t.csv:4: column \"1\" is \"x\""));
@@ -135,7 +135,7 @@ TEST(TableColumnsTest, ADamagedExampleOrHeaderIsNoTitle) {
 
 TEST(TableColumnsTest, GivesTheWordsOfAColumn) {
   const auto words = [](const std::string& text) {
-    return NumberTable::Read("t.csv", text)->Words("b", text);
+    return NumberTable::Read("t.csv", text)->Words("b");
   };
   EXPECT_THAT(*words("a,b\n1,cat\n2,dog\n"), ElementsAre("cat", "dog"));
   EXPECT_THAT(*words("a,b\n1,0\n2,1\n3,oops\n"), ElementsAre());

@@ -17,7 +17,7 @@ void Fuzz(absl::string_view input) {
   if (!table.ok()) return;
   for (const char* selection : {"a", "b", "0", "0..1", "a..b"}) {
     table->Take(selection, DType::kF64).IgnoreError();
-    table->Words(selection, input).IgnoreError();
+    table->Words(selection).IgnoreError();
   }
 }
 

@@ -46,7 +46,7 @@ starling_library(
     name = "graph_tables",
     deps = [
         "//core:status",
-        "//core/files:file_io",
+        "//core/files:mapped_file",
         "//core/files:table",
         "//data/graphs:adjacency",
         "//data/graphs:graph_dataset",

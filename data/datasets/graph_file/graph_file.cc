@@ -306,10 +306,12 @@ absl::StatusOr<GraphContents> ReadArrays(const std::string& path, const GraphFil
   GraphContents contents;
   const Vocabulary names(config.more_names());
   GraphArrays arrays(path);
-  ASSIGN_OR_RETURN(const auto edge_index, arrays.Get({"edge_index"}));
+  std::shared_ptr<const void> edge_memory;
+  ASSIGN_OR_RETURN(const auto edge_index, arrays.GetLasting({"edge_index"}, &edge_memory));
   ASSIGN_OR_RETURN(const int64_t nodes, LoadFeatures(names, edge_index, &arrays, &contents));
   auto ends = PairsIn(edge_index.second, nodes, /*by_rows=*/true);
   RETURN_IF_ERROR(WithContext(ends.status(), edge_index.first));
+  edge_memory.reset();
   RETURN_IF_ERROR(LoadExamples(names, nodes, config.predict_edges(), &arrays, &*ends, &contents));
   contents.graph = MakeAdjacency(nodes, *ends);
   if (contents.classes == 0 && contents.splits[0].nodes.empty() && !config.predict_edges()) {

@@ -12,7 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "core/files/file_io.h"
+#include "core/files/mapped_file.h"
 #include "core/files/table.h"
 #include "core/status.h"
 #include "data/graphs/adjacency.h"
@@ -40,8 +40,8 @@ std::vector<size_t> ColumnPlaces(const Row& names, Row header) {
 // without a number is a header. If it has all `names`, they tell the columns and their order.
 absl::Status ReadRows(const std::string& path, const Row& names,
                       const std::function<absl::Status(const TableReader&, const Row&)>& take) {
-  ASSIGN_OR_RETURN(const std::string text, ReadFile(path));
-  auto table = TableReader::Open(text);
+  ASSIGN_OR_RETURN(const auto file, MappedFile::Open(path));
+  auto table = TableReader::Open(file->bytes(), file.get());
   RETURN_IF_ERROR(WithContext(table.status(), path));
   if (!table->doubt().empty()) {
     return absl::InvalidArgumentError(absl::StrCat(path, ": ", table->doubt()));

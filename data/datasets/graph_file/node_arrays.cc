@@ -35,11 +35,9 @@ absl::Status HasShape(const ShapedBuffer& array, absl::string_view instead) {
       absl::StrCat("its shape is [", absl::StrJoin(array.shape, ", "), "]; ", instead));
 }
 
-}  // namespace
-
-absl::StatusOr<std::vector<int32_t>> NodesIn(const Buffer& values, int64_t nodes) {
-  return WithElements(values, [&](auto from) -> absl::StatusOr<std::vector<int32_t>> {
-    std::vector<int32_t> result(from.size());
+// Writes the nodes in `values` to every `stride`-th element from `to` on.
+absl::Status CopyNodes(const Buffer& values, int64_t nodes, int stride, int32_t* to) {
+  return WithElements(values, [&](auto from) {
     for (size_t i = 0; i < from.size(); ++i) {
       const auto value = from[i];
       // NaN fails the comparison, too.
@@ -50,14 +48,23 @@ absl::StatusOr<std::vector<int32_t>> NodesIn(const Buffer& values, int64_t nodes
                              ? ", so subtract 1 from all if yours are counted from 1"
                              : ""));
       }
-      result[i] = static_cast<int32_t>(value);
-      if (static_cast<double>(result[i]) != static_cast<double>(value)) {
+      const auto node = static_cast<int32_t>(value);
+      if (static_cast<double>(node) != static_cast<double>(value)) {
         return absl::InvalidArgumentError(
             absl::StrCat("it holds ", value, "; nodes have whole numbers"));
       }
+      to[i * stride] = node;
     }
-    return result;
+    return absl::OkStatus();
   });
+}
+
+}  // namespace
+
+absl::StatusOr<std::vector<int32_t>> NodesIn(const Buffer& values, int64_t nodes) {
+  std::vector<int32_t> result(values.count);
+  RETURN_IF_ERROR(CopyNodes(values, nodes, 1, result.data()));
+  return result;
 }
 
 absl::StatusOr<std::vector<int32_t>> PairsIn(const ShapedBuffer& array, int64_t nodes,
@@ -67,13 +74,11 @@ absl::StatusOr<std::vector<int32_t>> PairsIn(const ShapedBuffer& array, int64_t 
     return HasShape(array, by_rows ? "it must be [2, edges]" : "it must be [edges, 2]");
   }
   const bool rows = shape[0] == 2 && (by_rows || shape[1] != 2);
-  ASSIGN_OR_RETURN(std::vector<int32_t> values, NodesIn(array.values, nodes));
-  if (!rows) return values;
-  std::vector<int32_t> pairs(values.size());
-  const size_t count = values.size() / 2;
-  for (size_t i = 0; i < count; ++i) {
-    pairs[2 * i] = values[i];
-    pairs[2 * i + 1] = values[count + i];
+  if (!rows || array.values.count == 0) return NodesIn(array.values, nodes);
+  std::vector<int32_t> pairs(array.values.count);
+  const int64_t edges = shape[1];
+  for (const int end : {0, 1}) {
+    RETURN_IF_ERROR(CopyNodes(array.values.Slice(end * edges, edges), nodes, 2, &pairs[end]));
   }
   return pairs;
 }

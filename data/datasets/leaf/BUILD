@@ -25,6 +25,7 @@ starling_library(
     deps = [
         "//core:status",
         "//core/files:plain_text",
+        "//data/formats:growing_array",
         "//data/formats:gzip_reader",
         "//third_party/nlohmann_json",
     ],

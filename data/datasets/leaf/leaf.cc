@@ -76,7 +76,7 @@ class Leaf final : public Dataset {
     const Buffer y = ReserveField(out, 1, out->size, {}, spec_.fields[1].type);
     for (int64_t i = 0; i < out->size; ++i) {
       const int64_t row = rows_[static_cast<int>(split)][examples[i]];
-      std::copy_n(all_.x.begin() + row * width_, width_, x.begin() + i * width_);
+      std::copy_n(&all_.x[row * width_], width_, x.begin() + i * width_);
       if (spec_.classes > 0) {
         y.as<int64_t>()[i] = static_cast<int64_t>(all_.y[row]);
       } else {

@@ -4,9 +4,11 @@
 #include <cmath>
 #include <cstddef>
 #include <filesystem>
+#include <istream>
 #include <limits>
 #include <map>
 #include <system_error>
+#include <utility>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/match.h"
@@ -44,7 +46,7 @@ std::vector<int64_t> ShapeOfLists(const LeafJson& value) {
 }
 
 // Returns false unless `value` is lists of this shape, with numbers that float32 holds.
-bool AppendLists(const LeafJson& value, absl::Span<const int64_t> shape, std::vector<float>* to) {
+bool AppendLists(const LeafJson& value, absl::Span<const int64_t> shape, GrowingArray<float>* to) {
   if (shape.empty()) {
     if (!value.is_number() || std::abs(value.get<double>()) > std::numeric_limits<float>::max()) {
       return false;
@@ -132,30 +134,79 @@ absl::Status ReadLeafUser(const LeafJson& data, LeafExamples* to) {
   return absl::OkStatus();
 }
 
-absl::Status ReadLeafDocument(const LeafJson& file, LeafExamples* to) {
+// The examples of a user, counted from the first of their file.
+struct UserRows {
+  int64_t first = 0;
+  int64_t count = 0;
+  bool is_listed = false;
+};
+using RowsByUser = std::map<std::string, UserRows>;
+
+// Parses a file, and returns it with an empty user_data. Each user's examples go into `to` as soon
+// as they are complete, because a tree of JSON takes four times their memory.
+absl::StatusOr<LeafJson> ParseLeafFile(const std::string& path, RowsByUser* rows,
+                                       LeafExamples* to) {
+  using Event = LeafJson::parse_event_t;
+  const int64_t before = to->size;
+  std::string section;
+  std::string user;
+  absl::Status mistake;
+  const auto take_user = [&](const LeafJson& data) {
+    const int64_t first = to->size;
+    const std::string title = absl::StrCat("user \"", user, "\"");
+    RETURN_IF_ERROR(WithContext(ReadLeafUser(data, to), title));
+    const bool is_new = rows->emplace(user, UserRows{first - before, to->size - first}).second;
+    return is_new ? absl::OkStatus() : BadLeaf(title, " stands twice in user_data");
+  };
+  const auto keeps = [&](int depth, Event event, const LeafJson& parsed) {
+    if (depth > 2) return true;
+    if (event == Event::key) (depth == 1 ? section : user) = parsed.get<std::string>();
+    if (event != Event::object_end || depth != 2 || section != "user_data") return true;
+    if (mistake.ok()) mistake = take_user(parsed);
+    return false;
+  };
+
+  UnpackedTextBuffer text(path);
+  std::istream stream(&text);
+  try {
+    LeafJson file = LeafJson::parse(stream, keeps);
+    RETURN_IF_ERROR(text.status());
+    RETURN_IF_ERROR(WithContext(mistake, path));
+    return file;
+  } catch (const LeafJson::exception& error) {
+    RETURN_IF_ERROR(text.status());
+    // The message begins with the exception's id, and may end with any bytes of the file.
+    absl::string_view what = error.what();
+    what = what.substr(0, what.find("; last read"));
+    return BadLeaf(path, " is no JSON in UTF-8: ", what.substr(what.find(' ') + 1));
+  }
+}
+
+// Appends the file's users to those of `to`, and returns their rows in the order of its list.
+absl::StatusOr<std::vector<int64_t>> ListLeafUsers(const LeafJson& file, RowsByUser rows,
+                                                   LeafExamples* to) {
   const auto users = file.find("users"), data = file.find("user_data");
   if (users == file.end() || data == file.end() || !users->is_array() || !data->is_object()) {
     return BadLeaf("it needs the list \"users\" and the object \"user_data\"");
+  }
+  if (!data->empty()) {
+    return BadLeaf("user \"", data->begin().key(), "\": it needs the lists \"x\" and \"y\"");
   }
   const auto counts = file.find("num_samples");
   if (counts != file.end() && (!counts->is_array() || counts->size() != users->size())) {
     return BadLeaf("num_samples must have a number for each of the ", users->size(), " users");
   }
-  std::map<std::string, const LeafJson*> unread;
-  for (auto entry = data->begin(); entry != data->end(); ++entry) unread[entry.key()] = &*entry;
+  std::vector<int64_t> order;
   for (size_t i = 0; i < users->size(); ++i) {
     const LeafJson& id = (*users)[i];
     if (id.is_structured()) return BadLeaf("users[", i, "] is no name");
     const std::string user = id.is_string() ? id.get<std::string>() : id.dump();
     const std::string title = absl::StrCat("user \"", user, "\"");
-    const auto found = unread.find(user);
-    if (found == unread.end()) {
-      return BadLeaf(title, data->contains(user) ? " is listed twice" : " is not in user_data");
-    }
-    const int64_t before = to->size;
-    RETURN_IF_ERROR(WithContext(ReadLeafUser(*found->second, to), title));
-    unread.erase(found);
-    const int64_t count = to->size - before;
+    const auto found = rows.find(user);
+    if (found == rows.end()) return BadLeaf(title, " is not in user_data");
+    if (std::exchange(found->second.is_listed, true)) return BadLeaf(title, " is listed twice");
+    const int64_t count = found->second.count;
+    for (int64_t row = 0; row < count; ++row) order.push_back(found->second.first + row);
     // It is no error, because LEAF's split_data.py counts 79 too many in Shakespeare's test files.
     if (to->miscounted.empty() && counts != file.end() && (*counts)[i] != count) {
       to->miscounted =
@@ -163,19 +214,50 @@ absl::Status ReadLeafDocument(const LeafJson& file, LeafExamples* to) {
     }
     if (count > 0) to->users.emplace_back(user, count);
   }
-  if (unread.empty()) return absl::OkStatus();
-  return BadLeaf("user \"", unread.begin()->first, "\" is in user_data, but not in users");
+  for (const auto& [user, own] : rows) {
+    if (!own.is_listed) return BadLeaf("user \"", user, "\" is in user_data, but not in users");
+  }
+  return order;
+}
+
+// Of the last of the `examples` in `values`, moves number order[i] to place i.
+template <typename T>
+void ReorderLastExamples(std::vector<int64_t> order, int64_t examples, absl::Span<T> values) {
+  const size_t width = values.size() / examples;
+  T* const rows = values.data() + values.size() - order.size() * width;
+  for (int64_t start = 0; start < static_cast<int64_t>(order.size()); ++start) {
+    int64_t place = start;
+    while (order[place] != start) {
+      const int64_t source = std::exchange(order[place], place);
+      std::swap_ranges(rows + place * width, rows + (place + 1) * width, rows + source * width);
+      place = source;
+    }
+    order[place] = place;
+  }
 }
 
 absl::Status ReadLeafFile(const std::string& path, LeafExamples* to) {
-  ASSIGN_OR_RETURN(const std::string text, ReadUnpackedText(path));
-  try {
-    return WithContext(ReadLeafDocument(LeafJson::parse(text), to), path);
-  } catch (const LeafJson::exception& error) {
-    // The message begins with the exception's id, and may end with any bytes of the file.
-    absl::string_view what = error.what();
-    what = what.substr(0, what.find("; last read"));
-    return BadLeaf(path, " is no JSON in UTF-8: ", what.substr(what.find(' ') + 1));
+  RowsByUser rows;
+  ASSIGN_OR_RETURN(const LeafJson file, ParseLeafFile(path, &rows, to));
+  const auto order = ListLeafUsers(file, std::move(rows), to);
+  RETURN_IF_ERROR(WithContext(order.status(), path));
+  if (order->empty()) return absl::OkStatus();
+  ReorderLastExamples(*order, to->size, absl::MakeSpan(to->x));
+  ReorderLastExamples(*order, to->size, absl::MakeSpan(to->y));
+  ReorderLastExamples(*order, to->size, absl::MakeSpan(to->text));
+  return absl::OkStatus();
+}
+
+// The dataset's fingerprint thus does not depend on the order of user_data.
+void NumberByFirstOccurrence(LeafExamples* examples) {
+  std::vector<int> renumbered(examples->characters.size(), -1);
+  int next = 0;
+  for (uint16_t& number : examples->text) {
+    if (renumbered[number] < 0) renumbered[number] = next++;
+    number = static_cast<uint16_t>(renumbered[number]);
+  }
+  for (auto& [character, number] : examples->characters) {
+    number = static_cast<uint16_t>(renumbered[number]);
   }
 }
 
@@ -201,6 +283,7 @@ absl::Status ReadLeafExamples(const std::string& path, LeafExamples* to) {
   std::sort(files.begin(), files.end());
   const int64_t before = to->size;
   for (const std::string& file : files) RETURN_IF_ERROR(ReadLeafFile(file, to));
+  NumberByFirstOccurrence(to);
   return to->size > before ? absl::OkStatus() : BadLeaf(path, " has no examples");
 }
 

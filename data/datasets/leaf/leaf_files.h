@@ -9,19 +9,20 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "data/formats/growing_array.h"
 
 namespace starling {
 
 struct LeafExamples {
   int64_t size = 0;
   std::vector<int64_t> shape;  // of one x
-  std::vector<float> x;
+  GrowingArray<float> x;
   std::vector<double> y;
   std::vector<std::pair<std::string, int64_t>> users;  // each with its next so many examples
 
   // In place of x and y if these are text: the characters of each x, followed by that of its y.
-  std::vector<uint16_t> text;
-  std::map<std::string, uint16_t> characters;  // their numbers in `text`
+  GrowingArray<uint16_t> text;
+  std::map<std::string, uint16_t> characters;  // their numbers in `text`, by first occurrence
 
   std::string miscounted;  // describes the first user whose num_samples is wrong
 };

@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <cstdint>
 #include <filesystem>
 #include <fstream>
@@ -7,6 +8,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "core/files/test_files.h"
 #include "data/datasets/leaf/leaf.pb.h"
@@ -148,6 +150,25 @@ TEST(LeafTest, TextHasItsNextCharacterAsTheOnlyTarget) {
               ElementsAre(0, 2, 4, 2, 4, 3));
 }
 
+TEST(LeafTest, TheOrderOfUserDataChangesNothing) {
+  const std::vector<std::string> numbers = {R"("a": {"x": [[1, 2], [3, 4]], "y": [0, 1]})",
+                                            R"("b": {"x": [[5, 6]], "y": [2]})",
+                                            R"("c": {"x": [[7, 8], [9, 0]], "y": [3, 4]})"};
+  const std::vector<std::string> texts = {R"("a": {"x": ["to", "be"], "y": [" ", ","]})",
+                                          R"("b": {"x": ["or"], "y": ["n"]})",
+                                          R"("c": {"x": ["ot", "to"], "y": ["b", "e"]})"};
+  for (std::vector<std::string> users : {numbers, texts}) {
+    const auto fingerprint = [&] {
+      const std::string file = absl::StrCat(R"({"user_data": {)", absl::StrJoin(users, ", "),
+                                            R"(}, "users": ["a", "b", "c"]})");
+      const LeafConfig twice = Folder({{"0.json", file}, {"1.json", file}});
+      return MakeDataset("leaf", twice).value()->fingerprint();
+    };
+    const uint64_t in_order = fingerprint();
+    while (std::next_permutation(users.begin(), users.end())) EXPECT_EQ(fingerprint(), in_order);
+  }
+}
+
 TEST(LeafTest, FractionsAreNumbersToPredict) {
   const auto dataset = MakeDataset("leaf", Edited("[2.0]", "[-2.5]")).value();
   EXPECT_EQ(dataset->spec().classes, 0);
@@ -166,11 +187,11 @@ TEST(LeafTest, SaysWhatIsWrong) {
       {Folder({{"a.json", "[]"}}), "needs the list \"users\""},
       {Edited("4.5", "NaN"), "a.json is no JSON in UTF-8: parse error at line 2"},
       {Edited("4.5", "null"), "a.json: user \"zoe\": x[1] is no array of numbers of the shape [2]"},
-      {Edited("[5, 6]", "[5]"), "user \"7\": x[0] is no array of numbers of the shape [2]"},
-      {Edited("[1, 2]", "\"To be\""), "x[0] is text, but y[0] is not one character"},
-      {Edited("[1, 2]", "\"000001.jpg\""), "x[0] is the name of an image"},
-      {Edited("[1, 2]", R"(["17", "so tired"])"), "x[0] is a list of texts, as in Sent140"},
-      {Edited("[1, 2]", R"([["<BOS>", "so"]])"), "dataset \"python\" with group_by"},
+      {Edited("[1, 2]", "[1]"), "user \"zoe\": x[0] is no array of numbers of the shape [2]"},
+      {Edited("[5, 6]", "\"To be\""), "x[0] is text, but y[0] is not one character"},
+      {Edited("[5, 6]", "\"000001.jpg\""), "x[0] is the name of an image"},
+      {Edited("[5, 6]", R"(["17", "so tired"])"), "x[0] is a list of texts, as in Sent140"},
+      {Edited("[5, 6]", R"([["<BOS>", "so"]])"), "dataset \"python\" with group_by"},
       {Play("\"aéb\"", "\"ab\""), "x[1] has 2 characters, but the first example has 3"},
       {Play("\"aéb\"", "[1, 2, 3]"), "x[1] is no text"},
       {Play("\"b\"", "\"bb\""), "y[0] is not one character"},
@@ -178,7 +199,10 @@ TEST(LeafTest, SaysWhatIsWrong) {
       {Edited("[0, 1]", "[0, [0, 1]]"), "y[1] is of type array"},
       {Edited(", 7]", ", 8]"), "user \"8\" is not in user_data"},
       {Edited(", 7]", ", \"zoe\"]"), "user \"zoe\" is listed twice"},
-      {Edited("{\"7\"", "{\"ann\": {}, \"7\""), "user \"ann\" is in user_data, but not in users"}};
+      {Edited("\"zoe\": {", "\"7\": {"), "user \"7\" stands twice in user_data"},
+      {Edited("{\"7\"", R"({"ann": [], "7")"), "user \"ann\": it needs the lists"},
+      {Edited("{\"7\"", R"({"ann": {"x": [], "y": []}, "7")"),
+       "user \"ann\" is in user_data, but not in users"}};
   for (const auto& [config, message] : mistakes) {
     EXPECT_THAT(std::string(MakeDataset("leaf", config).status().message()), HasSubstr(message));
   }

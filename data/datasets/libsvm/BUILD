@@ -14,6 +14,7 @@ plugin_library(
         "//core:status",
         "//core/files:plain_text",
         "//data:data_directory",
+        "//data/formats:growing_array",
         "//data/formats:gzip_reader",
     ],
 )

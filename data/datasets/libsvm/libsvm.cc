@@ -27,6 +27,7 @@
 #include "data/data_directory.h"
 #include "data/dataset.h"
 #include "data/datasets/libsvm/libsvm.pb.h"
+#include "data/formats/growing_array.h"
 #include "data/formats/gzip_reader.h"
 
 namespace starling {
@@ -39,8 +40,8 @@ constexpr int64_t kMostFeatures = int64_t{1} << 28;
 struct Examples {
   std::vector<double> targets;
   std::vector<int64_t> begins = {0};
-  std::vector<int32_t> features;
-  std::vector<double> values;
+  GrowingArray<int32_t> features;
+  GrowingArray<double> values;
   std::string first_fraction;  // says where the first label is no whole number; empty if all are
 };
 
@@ -135,24 +136,6 @@ absl::Status ReadExamples(const std::string& path, Examples* to) {
   return absl::InvalidArgumentError(absl::StrCat(file, " has no examples"));
 }
 
-// Makes room for all features at once, since a vector that grows needs twice its memory.
-absl::Status ReserveFeatures(const LibsvmConfig& config, Examples* to) {
-  size_t colons = 0;
-  for (const std::string& path : {config.path(), config.test_path()}) {
-    if (path.empty()) continue;
-    ASSIGN_OR_RETURN(const std::string file, Find(path));
-    std::error_code ignored;
-    if (!std::filesystem::is_regular_file(file, ignored)) continue;  // A pipe is read only once.
-    RETURN_IF_ERROR(ReadUnpackedLines(file, [&](absl::string_view lines) {
-      colons += std::count(lines.begin(), lines.end(), ':');
-      return absl::OkStatus();
-    }));
-  }
-  to->features.reserve(colons);
-  to->values.reserve(colons);
-  return absl::OkStatus();
-}
-
 // Returns whether example i is one of those that share `fraction` of all, evenly spread.
 bool IsTaken(int64_t i, double fraction) {
   return std::floor(static_cast<double>(i + 1) * fraction) >
@@ -222,7 +205,6 @@ absl::Status Libsvm::Load(const LibsvmConfig& config, const Context& context) {
     return absl::InvalidArgumentError(
         "dataset.config.path is not set; it names a file, such as a9a");
   }
-  RETURN_IF_ERROR(ReserveFeatures(config, &all_));
   RETURN_IF_ERROR(ReadExamples(config.path(), &all_));
   const auto from_path = static_cast<int64_t>(all_.targets.size());
   if (!config.test_path().empty()) RETURN_IF_ERROR(ReadExamples(config.test_path(), &all_));
