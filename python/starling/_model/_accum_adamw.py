@@ -2,9 +2,8 @@
 
 import collections
 import functools
-import itertools
 import operator
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 import torch
@@ -18,9 +17,12 @@ _STATES = "accum_grad", "exp_avg", "exp_avg_sq"  # in the rule's order
 _LEAST_EPS = 1e-30  # as in accum_adam.proto
 _UNSUPPORTED = "amsgrad", "capturable", "differentiable"
 
-_Operands = list[torch.Tensor]  # a parameter, its gradient and its states
+# The parameters, their gradients and each of their states. Python's share of a step with many small
+# tensors is least if `map` goes through whole columns.
+_Columns = Sequence[Sequence[torch.Tensor]]
 _states_of = operator.itemgetter(*_STATES)
-_kind_of = operator.attrgetter("dtype", "shape", "is_cpu")
+_memory_of = operator.attrgetter("dtype", "is_cpu", "nbytes")
+_KERNEL_TYPES = torch.float32, torch.float64
 
 
 @functools.lru_cache(maxsize=16)
@@ -50,22 +52,34 @@ def _check(group: dict[str, Any]) -> None:
         raise ValueError(f"window must be a whole number of steps, not {group['window']!r}")
 
 
-def _operands(parameter: torch.Tensor, state: dict[str, Any], maximize: bool) -> _Operands:
-    gradient = parameter.grad
-    assert gradient is not None
-    if gradient.is_sparse:
+def _operands(
+    parameters: list[torch.Tensor], states: list[dict[str, Any]], maximize: bool
+) -> _Columns:
+    gradients = [*map(operator.attrgetter("grad"), parameters)]
+    if any(gradient.is_sparse for gradient in gradients):
         raise RuntimeError("AccumAdamW does not support sparse gradients")
-    tensors = [parameter, -gradient if maximize else gradient, *_states_of(state)]
-    if is_sharded(parameter):
-        tensors = [*map(local, tensors)]
-    return [*map(torch.view_as_real, tensors)] if parameter.is_complex() else tensors
+    if maximize:
+        gradients = [-gradient for gradient in gradients]
+    columns: _Columns = [parameters, gradients, *zip(*map(_states_of, states), strict=True)]
+    if any(map(is_sharded, parameters)):
+        columns = [[*map(local, column)] for column in columns]
+    if any(map(torch.Tensor.is_complex, parameters)):
+        columns = [[*map(_as_real, column)] for column in columns]
+    return columns
 
 
-def _fits_kernel(operands: _Operands) -> bool:
-    x = operands[0]
-    if not x.is_cpu or x.dtype not in (torch.float32, torch.float64):
-        return False
-    return len({*map(_kind_of, operands)}) == 1 and all(map(torch.Tensor.is_contiguous, operands))
+def _as_real(tensor: torch.Tensor) -> torch.Tensor:
+    return torch.view_as_real(tensor) if tensor.is_complex() else tensor
+
+
+def _fit_kernel(columns: _Columns) -> list[bool]:
+    """Says for each parameter whether all its operands are like arrays on the host."""
+    memories = zip(*(map(_memory_of, column) for column in columns), strict=True)
+    layouts = zip(*(map(torch.Tensor.is_contiguous, column) for column in columns), strict=True)
+    return [
+        x.is_cpu and x.dtype in _KERNEL_TYPES and all(contiguous) and len({*memory}) == 1
+        for x, memory, contiguous in zip(columns[0], memories, layouts, strict=True)
+    ]
 
 
 def _take_over_from_adamw(state: dict[str, Any], group: dict[str, Any]) -> None:
@@ -156,13 +170,15 @@ class AccumAdamW(torch.optim.Optimizer):
         if not parameters:
             return
         states = [self._state_of(parameter, group) for parameter in parameters]
-        by_parameter = [*map(_operands, parameters, states, itertools.repeat(group["maximize"]))]
+        columns = _operands(parameters, states, group["maximize"])
         counters = [state["step"] for state in states]
-        _torch_internals.for_each("add_", counters, 1)
+        # With a number in its place, torch would make a tensor of it for each counter.
+        _torch_internals.for_each("add_", counters, torch.ones((), device="cpu"), alpha=1)
+        steps = map(torch.Tensor.item, counters)
         batches = collections.defaultdict(list)
-        for operands, step in zip(by_parameter, torch.stack(counters).tolist(), strict=True):
-            x = operands[0]
-            batches[int(step), x.device, x.dtype, _fits_kernel(operands)].append(operands)
+        operands = zip(*columns, strict=True)
+        for one, step, fits_kernel in zip(operands, steps, _fit_kernel(columns), strict=True):
+            batches[int(step), one[0].device, one[0].dtype, fits_kernel].append(one)
         rule = _rule_of(group)
         for (step, _, dtype, fits_kernel), batch in batches.items():
             settings = step, float(group["lr"]), float(group["weight_decay"])
@@ -171,7 +187,7 @@ class AccumAdamW(torch.optim.Optimizer):
                 threads = torch.get_num_threads()
                 rule.run_on_host(*settings, tensors, dtype == torch.float64, threads)
             else:
-                columns = map(list, zip(*batch, strict=True))
+                columns = [*map(list, zip(*batch, strict=True))]
                 _update_rules.accum_adam(rule.numbers(*settings), *columns)
 
     @torch.no_grad()
