@@ -34,12 +34,14 @@ void LoopOptimizer::CountStep() {
 
 absl::Status LoopOptimizer::Update(const UpdateArgs& args) {
   if (plan_.defers_update) return absl::OkStatus();
-  if (!joins_updates_) return Apply(args);
+  if (!joins_updates_ || args.copy_to.count > 0) return Apply(args);
+  if (!args.mix.empty()) ops::WeightedSum(args.mix, args.x);
   if (args.offset != plan_.layout.buckets.back().offset) return absl::OkStatus();
   UpdateArgs whole = args;
   whole.offset = 0;
   whole.x = x_;
   whole.gradient = g_;
+  whole.mix = {};
   return Apply(whole);
 }
 

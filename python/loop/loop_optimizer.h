@@ -31,8 +31,8 @@ class LoopOptimizer final : public Optimizer {
                 Buffer g)
       : plan_(*plan), own_(std::move(own)), inner_(std::move(inner)), x_(x), g_(g) {}
 
-  // Makes the last bucket's update that of the whole model, and the others' nothing. Each call of
-  // a torch optimizer has a high fixed cost.
+  // Makes the last bucket's update that of the whole model, and the others' only mix, unless their
+  // results are sent at once. Each call of a torch optimizer has a high fixed cost.
   void set_joins_updates(bool joins) { joins_updates_ = joins; }
 
   void set_lrs(std::vector<double> by_group) { lrs_ = std::move(by_group); }

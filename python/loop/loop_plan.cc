@@ -229,7 +229,9 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
   RETURN_IF_ERROR(Classify(plan));
   plan->keeps_all_errors = request.keeps_all_errors && !plan->stretches_messages;
   plan->has_mostly_embeddings = request.has_mostly_embeddings;
-  plan->may_join_updates = plan->has_inner && plan->has_outer_step && request.may_defer;
+  const bool is_gossip = config.algorithm().name() == "gossip";
+  plan->may_join_updates =
+      plan->has_inner && (plan->has_outer_step || is_gossip) && request.may_defer;
   plan->stored_types = request.stored_types;
   plan->tunes_interval = request.tunes_interval && plan->has_overlap_control && !plan->sync_seconds;
   const DType narrow = config.mixing().precision() == Mixing::F16 ? DType::kF16 : DType::kBF16;

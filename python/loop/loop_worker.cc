@@ -179,7 +179,7 @@ absl::Status LoopWorker::BeginStep() {
     info.round = steps_ / (interval_ > 0 ? interval_ : plan_->config.mixing().every_steps());
   }
   mixes_ = info.mixes;
-  const bool sends_by_bucket = mixes_ && !plan_->has_overlap_control;
+  const bool sends_by_bucket = mixes_ && plan_->has_outer_step && !plan_->has_overlap_control;
   optimizer_->set_joins_updates(plan_->may_join_updates && !sends_by_bucket);
   return engine_->BeginStep(info);
 }
