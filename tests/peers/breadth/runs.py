@@ -16,6 +16,55 @@ train { local_batch_size: 1 max_steps: 20 eval_every_steps: 0 }
 _STEPS = 20
 _EXCHANGES = 100  # in the rows of the backends
 _SYNTHETIC = "dataset={name: 'synthetic_classification'}", "partition={name: 'iid'}"
+# Like a run, these keep each worker's state apart, pass its messages and save its checkpoint.
+_NUMPY_WORKER = """
+import numpy
+
+class Worker:
+    def __init__(self, rank, dimension):
+        random = numpy.random.default_rng(rank)
+        self.rank = rank
+        self.curvatures = random.random(dimension)
+        self.centres, self.x = random.normal(size=(2, dimension))
+
+    def step(self, neighbours):
+        gradient = self.curvatures * (self.x - self.centres)
+        self.loss = (gradient * (self.x - self.centres)).sum() / 2
+        self.x = sum(neighbours, self.x) / (1 + len(neighbours)) - 0.05 * gradient
+
+    def save(self):
+        numpy.savez(f"worker{{self.rank}}", x=self.x)
+"""
+_IN_THREADS = """
+import queue, threading
+from_left, from_right = ([queue.SimpleQueue() for _ in range({workers})] for side in range(2))
+
+def train(rank):
+    worker = Worker(rank, 1000)
+    for step in range({steps}):
+        from_right[rank - 1].put(worker.x)
+        from_left[(rank + 1) % {workers}].put(worker.x)
+        worker.step([from_left[rank].get(), from_right[rank].get()])
+    worker.save()
+
+for rank in range({workers}):
+    threading.Thread(target=train, args=[rank]).start()
+"""
+_IN_PROCESSES = """
+import os, socket, threading
+sockets = socket.socketpair()
+rank = int(os.fork() == 0)
+worker, received = Worker(rank, {dimension}), numpy.empty({dimension})
+for step in range({steps}):
+    sender = threading.Thread(target=sockets[rank].sendall, args=[worker.x])
+    sender.start()
+    sockets[rank].recv_into(received, received.nbytes, socket.MSG_WAITALL)
+    sender.join()
+    worker.step([received])
+worker.save()
+if rank == 0:
+    os.wait()
+"""
 _TORCH_GOSSIP = """
 import torch
 x, labels = torch.zeros({workers}, 2762), torch.arange(8)
@@ -65,13 +114,25 @@ for step in range({steps}):
 
 
 def rows(programs: Programs) -> list[Row]:
-    def quadratic(program: str, *settings: str) -> Callable[[int], Pair]:
-        def measure(workers: int) -> Pair:
-            words = overrides(f"workers={workers}", "model.config.dimension=1000", *settings)
-            own = command(program, "train", tiny_config(), *words)
-            return own, numpy_gossip(workers, 1000, _STEPS)
+    def quadratic(program: str, workers: int, *settings: str) -> Cost:
+        words = overrides(f"workers={workers}", "model.config.dimension=1000", *settings)
+        return command(program, "train", tiny_config(), *words)
 
-        return measure
+    def in_threads(workers: int) -> Cost:
+        return script((_NUMPY_WORKER + _IN_THREADS).format(workers=workers, steps=_STEPS))
+
+    def threads(workers: int) -> Pair:
+        return quadratic(programs.base, workers), in_threads(workers)
+
+    def simulated(mode: str, workers: int) -> Cost:
+        backend = f'backend={{name: "sim" config {{ cluster: "t4_infiniband" mode: {mode} }}}}'
+        return quadratic(programs.with_parts, workers, backend, "workers_per_node=8")
+
+    def numeric(workers: int) -> Pair:
+        return simulated("NUMERIC", workers), in_threads(workers)
+
+    def time_only(workers: int) -> Pair:
+        return simulated("TIME_ONLY", workers), numpy_gossip(workers, 1000, _STEPS)
 
     def processes(backend: str) -> Callable[[int], Pair]:
         def measure(dimension: int) -> Pair:
@@ -79,7 +140,8 @@ def rows(programs: Programs) -> list[Row]:
             words = overrides(f"backend.name={backend}", *size)
             os.environ.update(OMPI_ALLOW_RUN_AS_ROOT="1", OMPI_ALLOW_RUN_AS_ROOT_CONFIRM="1")
             own = command(programs.base, "train", tiny_config(), "--np=2", *words)
-            return own, numpy_gossip(2, dimension, _EXCHANGES)
+            plain = (_NUMPY_WORKER + _IN_PROCESSES).format(dimension=dimension, steps=_EXCHANGES)
+            return own, script(plain)
 
         return measure
 
@@ -108,15 +170,16 @@ def rows(programs: Programs) -> list[Row]:
         own = command(programs.with_parts, "train", "--config=p.textproto")
         return own, script(_TORCH_TRANSFORMER.format(steps=steps))
 
-    simulator = 'backend={name: "sim" config { cluster: "t4_infiniband" }}'
-    simulated = quadratic(programs.with_parts, simulator, "workers_per_node=8")
     in_numpy = "NumPy, all workers in one array"
+    by_threads = "NumPy, a thread for each worker"
+    by_processes = "NumPy, two processes and a socket"
     in_torch = "a loop in PyTorch"
     return [
-        Row("train, the model quadratic", in_numpy, 32, "workers", quadratic(programs.base)),
-        Row("train in simulated time", in_numpy, 32, "workers", simulated),
-        Row("train over MPI", in_numpy, 50_000, "parameters", processes("mpi")),
-        Row("train over TCP", in_numpy, 50_000, "parameters", processes("tcp")),
+        Row("train, the model quadratic", by_threads, 32, "workers", threads),
+        Row("train in simulated time", by_threads, 32, "workers", numeric),
+        Row("simulated time alone", in_numpy, 32, "workers", time_only),
+        Row("train over MPI", by_processes, 50_000, "parameters", processes("mpi")),
+        Row("train over TCP", by_processes, 50_000, "parameters", processes("tcp")),
         Row("train with a log of every step", in_numpy, 3000, "steps", logging),
         Row("train, an MLP", in_torch, 32, "workers", lambda n: mlp("methods/gossip", n, n)),
         Row("train, FedAvg", in_torch, 32, "clients", lambda n: mlp("federated/fedavg", n, 8)),
