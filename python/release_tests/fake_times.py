@@ -1,7 +1,7 @@
 """Replaces the measurements of method="auto" in this process, so that its choice is known."""
 
 from starling._auto import _window
-from starling._auto._probe import Link
+from starling._auto._probe import LinkTiming
 from starling._auto._stage_choice import ProbeResult
 from starling._auto._timing import StepTimer
 from starling._auto._worker_times import WorkerTimes
@@ -53,7 +53,9 @@ def pretend_probes(exact_ms: float, node_time_share: float = 0) -> None:
 
     def probe(stages: Stages, obstacle: str) -> ProbeResult:
         model_mb = sum(parameter.nbytes for parameter in stages._trained()) / 1e6
-        return ProbeResult(Link(0, max(exact_ms, 1e-6) / model_mb), node_time_share, obstacle, 0)
+        return ProbeResult(
+            LinkTiming(0, max(exact_ms, 1e-6) / model_mb), node_time_share, obstacle, 0
+        )
 
     Stages._probe = probe  # type: ignore[method-assign, assignment]
 

@@ -20,7 +20,7 @@ _REPEATS = 3
 _FLOAT32_BYTES = 4
 
 
-class Link(NamedTuple):
+class LinkTiming(NamedTuple):
     """What an all-reduce takes, without the waits for a core."""
 
     latency_ms: float
@@ -90,7 +90,7 @@ class Probe:
         rows = self._job.checked_barrier(Call.PROBE, _nanoseconds_without_core() - before)
         return max(0, ms - sum(nanoseconds for (nanoseconds,) in rows) / 1e6), ms
 
-    def time_link(self) -> Link:
+    def time_link(self) -> LinkTiming:
         """A crowded processor delays each message, but hardly slows one that is long enough."""
         latencies_ms, delays_ms = zip(*(self._latency_ms() for _ in range(_REPEATS)), strict=True)
         enough_ms = _LINK_PROBE_MS + _GROWTH * max(delays_ms)
@@ -101,9 +101,9 @@ class Probe:
             ms = self._time_once(self._job, self._zeros(entries))
         ms = min(ms, self._time_once(self._job, self._zeros(entries)))
         transfer_ms = max(ms - min(delays_ms), ms / _GROWTH)
-        return Link(min(latencies_ms), transfer_ms * 1e6 / (_FLOAT32_BYTES * entries))
+        return LinkTiming(min(latencies_ms), transfer_ms * 1e6 / (_FLOAT32_BYTES * entries))
 
-    def time_share_of_node(self, node: Communicator, link: Link) -> float:
+    def time_share_of_node(self, node: Communicator, link: LinkTiming) -> float:
         """Returns the time of a long all-reduce over `node`, over that of one in the job."""
         entries = _entries(1e6 * _ENOUGH_MS / link.ms_per_mb)
         transfer_ms = self._best_ms(node, self._zeros(entries)) - self._best_ms(

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from starling import _engine
 from starling._auto._choice import BucketShares, LocalSteps, Measurement, ModelSize
-from starling._auto._probe import Link
+from starling._auto._probe import LinkTiming
 from starling._auto._stage_report import StageReport
 from starling._auto._wait_review import WaitReview, Waits, WindowKind
 from starling._base._step_times import StepTimes
@@ -59,7 +59,7 @@ class StageJob(NamedTuple):
 class ProbeResult(NamedTuple):
     """What the processes find out together before they leave a stage."""
 
-    link: Link
+    link: LinkTiming
     node_time_share: float
     obstacle: str  # why the script could not follow a change to local steps, if so
     spent_ms: float

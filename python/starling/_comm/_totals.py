@@ -11,7 +11,7 @@ from starling._base.gpu._instants import Instant
 _MOST_PENDING = 1024  # A script may wait again and again without making a step.
 
 
-class Totals:
+class ExchangeTotals:
     """On a GPU a wait is the time for which the stream stands still, which is known only later."""
 
     def __init__(self) -> None:
@@ -48,4 +48,4 @@ class Totals:
         return self._waiting_ms / 1e3
 
 
-totals = Totals()
+totals = ExchangeTotals()

@@ -9,7 +9,7 @@ import torch.distributed as dist
 
 from starling._comm._communicator import Call
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
-from starling._ddp._quantized import Messages, Pass, Placement, QuantizedAllReduce
+from starling._ddp._quantized import BackwardPass, Messages, QuantizedAllReduce, RankPlacement
 from starling._ddp._wait_meter import WaitMeter
 from starling._method.engine._session import Session
 from starling._model._hooks import not_compiled
@@ -60,7 +60,7 @@ class GradientHook:
         self._sends_bfloat16 = False
         self._quantized: QuantizedAllReduce | None = None
         self._transport = _StepTransport(comm)
-        self._pass = Pass(0, 0)
+        self._pass = BackwardPass(0, 0)
         self._before_pass: Callable[[], None] | None = None
         self._of_active: bool | None = None  # who counts in the mean, inside join()
         self._is_finished = False
@@ -71,7 +71,7 @@ class GradientHook:
     def set_bfloat16(self, sends_bfloat16: bool) -> None:
         self._sends_bfloat16 = sends_bfloat16
 
-    def quantize(self, bits: int, placement: Placement, seed: int) -> None:
+    def quantize(self, bits: int, placement: RankPlacement, seed: int) -> None:
         if self._quantized is None or self._quantized.bits != bits:
             self.stop_quantizing()
             self._quantized = QuantizedAllReduce(bits, self._transport, placement, seed)
@@ -85,7 +85,7 @@ class GradientHook:
         return self._bytes_sent + (self._quantized.bytes_sent if self._quantized else 0)
 
     def begin_step(self, step: int) -> None:
-        self._pass = Pass(step, 0)
+        self._pass = BackwardPass(step, 0)
 
     def set_meter(self, meter: WaitMeter | None) -> None:
         self._transport.meter = meter
@@ -113,7 +113,8 @@ class GradientHook:
         if self._of_active is not None:
             rows = self.comm.checked_barrier(Call.JOIN, not self._is_finished, *self._pass)
             active = sum(is_active for is_active, _, _ in rows)
-            self._pass = max(Pass(*row[1:]) for row in rows)  # A finished process makes no steps.
+            # A finished process makes no steps.
+            self._pass = max(BackwardPass(*row[1:]) for row in rows)
             self.are_all_active = active == self.processes
             self._divisor = active if self._of_active else self.processes
 
@@ -165,4 +166,4 @@ class GradientHook:
             mean.set_result(gradients)
         self.means = [bucket.gradients for bucket in in_flight]
         self.passes += 1
-        self._pass = Pass(self._pass.step, self._pass.number + 1)
+        self._pass = BackwardPass(self._pass.step, self._pass.number + 1)

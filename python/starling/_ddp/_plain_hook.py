@@ -11,7 +11,7 @@ from starling._base import _torch_internals
 from starling._base._errors import ConfigError
 from starling._base.gpu import _device
 from starling._comm import _gloo_threads, _nodes
-from starling._ddp._quantized import Messages, Pass, Placement, QuantizedAllReduce
+from starling._ddp._quantized import BackwardPass, Messages, QuantizedAllReduce, RankPlacement
 from starling._method.plan._stages import WIDTHS
 from starling._model._hooks import not_compiled
 
@@ -67,7 +67,7 @@ class _PlainHook:
         if gradients.is_sparse:
             dist.all_reduce(gradients.div_(self._group.size()), group=self._group)
         else:
-            self._all_reduce.start(bucket, Pass(self._passes, 0), self._group.size())
+            self._all_reduce.start(bucket, BackwardPass(self._passes, 0), self._group.size())
         self._in_flight.append((gradients, mean))
         if bucket.is_last():
             self._all_reduce.finish()
@@ -117,7 +117,7 @@ def register_quantized_hook(model: DistributedDataParallel, bits: int = 4, seed:
         raise ConfigError(f"the processes differ in their bits or their seed: {settings}")
     places = _gather(_nodes.ProcessLocation.of_process(), group, device)
     nodes = _nodes.ranks_by_node(dict(enumerate(places)))
-    placement = Placement(group.rank(), _nodes.index_by_rank(nodes), device)
+    placement = RankPlacement(group.rank(), _nodes.index_by_rank(nodes), device)
     transport = _GroupTransport(group, is_gloo=library == "gloo")
     all_reduce = QuantizedAllReduce(bits, transport, placement, seed % 2**64)
     model.register_comm_hook(_PlainHook(group, all_reduce), _PlainHook.average)

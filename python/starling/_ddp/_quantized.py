@@ -19,7 +19,7 @@ class Transport(Protocol):
     def wait(self, handle: int) -> None: ...
 
 
-class Placement(NamedTuple):
+class RankPlacement(NamedTuple):
     """Where this process is among those that average."""
 
     rank: int
@@ -27,7 +27,7 @@ class Placement(NamedTuple):
     device: torch.device
 
 
-class Pass(NamedTuple):
+class BackwardPass(NamedTuple):
     """A backward pass, which all processes name alike. The signs are drawn for it."""
 
     step: int
@@ -41,7 +41,9 @@ _unfinished: set["QuantizedAllReduce"] = set()
 class QuantizedAllReduce:
     """Averages the dense buckets of one backward pass after the other."""
 
-    def __init__(self, bits: int, transport: Transport, placement: Placement, seed: int) -> None:
+    def __init__(
+        self, bits: int, transport: Transport, placement: RankPlacement, seed: int
+    ) -> None:
         rank, node_of_rank, device = placement
         self.bits = bits
         self._transport = transport  # The engine holds no reference.
@@ -56,7 +58,7 @@ class QuantizedAllReduce:
     def bytes_sent(self) -> int:
         return self._engine.bytes_sent()
 
-    def start(self, bucket: dist.GradBucket, of_pass: Pass, divisor: int) -> None:
+    def start(self, bucket: dist.GradBucket, of_pass: BackwardPass, divisor: int) -> None:
         """`finish` puts the mean into the bucket."""
         gradients = bucket.buffer()
         sizes = [parameter.numel() for parameter in bucket.parameters()]

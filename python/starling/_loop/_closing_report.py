@@ -7,7 +7,7 @@ from starling._method._step_clock import StepClock
 from starling._method.engine._session import Session
 
 
-class Measured(NamedTuple):
+class RunMetrics(NamedTuple):
     """The figures of one process. Those that are unknown are None."""
 
     steps: int
@@ -20,7 +20,7 @@ class Measured(NamedTuple):
     @classmethod
     def of(
         cls, clock: StepClock, session: Session, distance: float | None, sees_exchanges: bool
-    ) -> "Measured | None":
+    ) -> "RunMetrics | None":
         """Starling does not see the exchanges of a script's own communication hook."""
         reading = clock.measured()
         if reading is None:
@@ -58,10 +58,10 @@ def _describe_models(distance: float | None) -> str:
         return "No average has measured how far the workers' models differed."
     if distance == 0:
         return "The workers' models were equal."
-    return f"Its model differed from the last average by {100 * distance:.2g} % of that one's norm."
+    return f"Its relative consensus distance at the last average was {distance:.2g}."
 
 
-def print_report(measured: Measured, session: Session) -> None:
+def print_report(measured: RunMetrics, session: Session) -> None:
     is_site = session.options.site is not None
     who = session.name_of(session.plan.worker) if is_site else f"rank {session.mesh.rank}"
     peers = "sites" if is_site else "nodes"

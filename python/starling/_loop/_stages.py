@@ -24,7 +24,7 @@ from starling._comm._communicator import Call
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._comm._worker_mesh import WorkerMesh
 from starling._ddp._hook import GradientHook
-from starling._ddp._quantized import Placement
+from starling._ddp._quantized import RankPlacement
 from starling._ddp._replicas import Replicas
 from starling._ddp._wait_meter import WaitMeter
 from starling._method.engine._session import Session
@@ -149,7 +149,7 @@ class Stages:
         self.is_measuring = has_choice and may_choose and self.runs_hooks
         self.hooks = [replicas.hook for replicas, _ in self.wrappers if replicas.hook]
         machine_of_rank = _nodes.index_by_rank(self._layout.machines)
-        placement = Placement(dist.get_rank(), machine_of_rank, self._device)
+        placement = RankPlacement(dist.get_rank(), machine_of_rank, self._device)
         for hook in self.hooks:
             hook.set_bfloat16(method is Method.BFLOAT16)
             if method is Method.QUANTIZED:

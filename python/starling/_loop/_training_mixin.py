@@ -175,9 +175,9 @@ class TrainingMixin:
 
         From the second step on it has this process's mean `step_seconds`, its `waiting_seconds` and
         `bytes_between_nodes` so far, and `training_share`, the share of the time in which it has
-        not waited for other workers. `distance_to_average` is how far its weights were from the
-        last result of `average`, `averaged` or `steps`, over the norm of that result. It is
-        estimated from 16,000 weights.
+        not waited for other workers. `distance_to_average` is its relative consensus distance: how
+        far its weights were from the last result of `average`, `averaged` or `steps`, over the norm
+        of that result. It is estimated from 16,000 weights.
 
         For each worker N of the last average, `weight/N` is its weight, and `norm/N` the norm of
         its pseudo-gradient, if the outer step has exchanged those. `rejections/N` counts the outer

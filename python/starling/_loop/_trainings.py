@@ -20,7 +20,7 @@ from starling._checkpoints._saved_state import KEY
 from starling._comm._terms import FrameworkReport, Term
 from starling._ddp._replicas import Replicas
 from starling._loop import _abandoned, _discovery, _initial_model, _named_optimizer, _training
-from starling._loop._closing_report import Measured, print_report
+from starling._loop._closing_report import RunMetrics, print_report
 from starling._loop._ddp_arguments import process_group_of
 from starling._loop._discovery import PendingTraining
 from starling._loop._joint_training import JointTraining
@@ -646,12 +646,12 @@ class Trainings:
             return self.synchronous.bytes_sent
         return self._earlier_bytes + sum(one.session.bytes_sent for one in self.started)
 
-    def measured(self) -> Measured | None:
+    def measured(self) -> RunMetrics | None:
         is_equal = self.synchronous is not None or self.session.facts.workers_are_equal
         averager = None if is_equal or self.first is None else self.first.averager
         distance = averager.distance_to_average() if averager else 0
         sees_exchanges = self.synchronous is None or self.synchronous.stages.runs_hooks
-        return Measured.of(self.clock, self.session, distance, sees_exchanges)
+        return RunMetrics.of(self.clock, self.session, distance, sees_exchanges)
 
     @property
     def has_local_steps(self) -> bool:

@@ -9,7 +9,7 @@ from starling._comm._totals import totals
 from starling._model import _cuda_graphs
 
 
-class Reading(NamedTuple):
+class ProcessCounters(NamedTuple):
     """The process's counters at one time, or their change over some steps."""
 
     seconds: float
@@ -24,8 +24,8 @@ class StepClock:
         self._device = device
         self.steps = 0  # that lie between the two readings
         self._number = -1
-        self._first: Reading | None = None
-        self._latest: Reading | None = None
+        self._first: ProcessCounters | None = None
+        self._latest: ProcessCounters | None = None
         self._is_captured = False
 
     def end_step(self, number: int) -> None:
@@ -33,7 +33,9 @@ class StepClock:
         if self._is_captured:  # The graph's replays are steps that nobody counts.
             self.steps = 0
             return
-        reading = Reading(time.perf_counter(), totals.waiting_seconds(), totals.bytes_between_nodes)
+        reading = ProcessCounters(
+            time.perf_counter(), totals.waiting_seconds(), totals.bytes_between_nodes
+        )
         if self._first is None:
             totals.time_waits_on(self._device)
         elif number != self._number:
@@ -43,7 +45,7 @@ class StepClock:
         self._number = number
         self._latest = reading
 
-    def measured(self) -> Reading | None:
+    def measured(self) -> ProcessCounters | None:
         if not (self.steps and self._first and self._latest):
             return None
-        return Reading(*(b - a for a, b in zip(self._first, self._latest, strict=True)))
+        return ProcessCounters(*(b - a for a, b in zip(self._first, self._latest, strict=True)))
