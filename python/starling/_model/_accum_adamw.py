@@ -187,8 +187,8 @@ class AccumAdamW(torch.optim.Optimizer):
                 threads = torch.get_num_threads()
                 rule.run_on_host(*settings, tensors, dtype == torch.float64, threads)
             else:
-                columns = [*map(list, zip(*batch, strict=True))]
-                _update_rules.accum_adam(rule.numbers(*settings), *columns)
+                of_batch = [list(column) for column in zip(*batch, strict=True)]
+                _update_rules.accum_adam(rule.numbers(*settings), *of_batch)
 
     @torch.no_grad()
     def step(self, closure: Callable[[], Any] | None = None) -> Any:
