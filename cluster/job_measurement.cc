@@ -1,6 +1,7 @@
 #include "cluster/job_measurement.h"
 
 #include <algorithm>
+#include <numeric>
 
 namespace starling {
 namespace {
@@ -12,6 +13,12 @@ double UplinkMb(const JobMeasurement& job, double time_share) {
 }
 
 }  // namespace
+
+void JobMeasurement::SetBuckets(const std::vector<double>& sizes) {
+  buckets = static_cast<int64_t>(sizes.size());
+  const double last = *std::max_element(sizes.end() - std::min<int64_t>(buckets, 2), sizes.end());
+  last_bucket_share = last / std::accumulate(sizes.begin(), sizes.end(), 0.0);
+}
 
 double JobMeasurement::FastestStepMs() const {
   return *std::min_element(step_ms.begin(), step_ms.end());

@@ -44,6 +44,10 @@ struct JobMeasurement {
   // What a quantized all-reduce was measured to take beyond its prediction. It may be negative.
   double quantized_excess_ms = 0;
 
+  // Sets `buckets` and `last_bucket_share` from their sizes, in the order in which they are sent.
+  // A smaller last one follows the one before it at once, so that one's share counts.
+  void SetBuckets(const std::vector<double>& sizes);
+
   double FastestStepMs() const;
   double SlowestStepMs() const;
 

@@ -177,6 +177,17 @@ TEST(MethodChoice, SaysWhenItExtrapolates) {
   }
 }
 
+TEST(JobMeasurement, ASmallRemainderDoesNotHideTheBucketBeforeIt) {
+  const auto exposed_share = [](const std::vector<double>& sizes) {
+    JobMeasurement job = NodesAt(2, 1, 400);
+    job.SetBuckets(sizes);
+    return job.AllReduceWaitMs(1) / (job.model_mb * job.ms_per_mb);
+  };
+  EXPECT_DOUBLE_EQ(exposed_share({33, 33, 33, 1}), 0.33);
+  EXPECT_DOUBLE_EQ(exposed_share({50, 10, 40}), 0.4);
+  EXPECT_DOUBLE_EQ(exposed_share({7}), 1);
+}
+
 TEST(JobMeasurement, WaitsAsTheClosedFormDoesAndTellsTheRateFromThat) {
   for (const double gbps : {1.0, 50.0, 400.0}) {
     JobMeasurement job = NodesAt(2, 2, gbps);

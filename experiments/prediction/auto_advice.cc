@@ -112,8 +112,9 @@ JobMeasurement MeasurementOfPlannedJob(const PlannedJob& planned) {
   const double backward_ms = (1 - model.forward_share()) * passes_ms;
   const double after_first_bucket_ms = (1 - model.bucket(0).backward_share()) * backward_ms;
   job.overlap_share = after_first_bucket_ms / (passes_ms + model.update_ms());
-  job.last_bucket_share = model.bucket().rbegin()->mb() / job.model_mb;
-  job.buckets = model.bucket_size();
+  std::vector<double> bucket_mb;
+  for (const auto& bucket : model.bucket()) bucket_mb.push_back(bucket.mb());
+  job.SetBuckets(bucket_mb);
   return job;
 }
 

@@ -39,8 +39,7 @@ JobMeasurement MeasurementOf(py::handle given) {
   Read(given, "node_time_share", &job.node_time_share);
   if (!given.attr("buckets").is_none()) {
     Read(given.attr("buckets"), "overlap_share", &job.overlap_share);
-    Read(given.attr("buckets"), "last_bucket_share", &job.last_bucket_share);
-    Read(given.attr("buckets"), "number", &job.buckets);
+    job.SetBuckets(given.attr("buckets").attr("sizes").cast<std::vector<double>>());
     Read(given.attr("buckets"), "may_merge", &job.may_merge_buckets);
   }
   return job;

@@ -24,8 +24,7 @@ class BucketShares(NamedTuple):
     """How much of an all-reduce the backward pass can hide."""
 
     overlap_share: float
-    last_bucket_share: float
-    number: int
+    sizes: list[int]  # in the order in which they are sent
     may_merge: bool
 
 
