@@ -210,7 +210,7 @@ class StageChooser:
         if self._buckets is None or running.method is not Method.QUANTIZED:
             self._buckets = BucketShares(
                 overlap_share=waits.overlap_ms / slowest_ms,
-                sizes=list(job.bucket_bytes),
+                sizes=job.bucket_bytes,
                 may_merge=job.may_merge_buckets,
             )
         probed = self._probed
