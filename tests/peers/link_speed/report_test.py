@@ -121,6 +121,12 @@ class StoredResultsTest(unittest.TestCase):
         scores = speedups.cell_scores(self.results, TORCHFT, _SITES)
         self.assertEqual(f"{speedups.speedup_of(scores):.2f}", "1.15 ± 0.07")
 
+    def test_the_report_says_if_the_machine_was_not_quiet(self) -> None:
+        self.results.add_outcome(Run(ALONE, 3, 500, _RATE), Outcome(11, 0.022, 3.0))
+        self.assertNotIn("not quiet", report.as_markdown(self.results))
+        self.results.add_outcome(Run(ALONE, 3, 1000, _RATE), Outcome(26, 0.026, 2.5))
+        self.assertIn("between 20.0 and 26.0 ms", report.as_markdown(self.results).splitlines()[0])
+
     def test_the_report_shows_a_peer_that_wins(self) -> None:
         self._add(Run(AUTO, 1, 1000, _RATE, UNLIMITED), seconds=25, worth=2)
         self._add(Run("ddp", 1, 1000, _RATE, UNLIMITED), seconds=20, worth=2)
