@@ -305,11 +305,7 @@ class Plan:
             return True
         # A script may clip sparse gradients, which g has made dense by then.
         is_sparse = any(vars(one).get("sparse") is True for one in self.parameters.model.modules())
-        if is_sparse or self.facts.clip_norm > 0:
-            return True
-        # On a GPU and in a group, gossip begins its exchange in the hooks that fill g.
-        is_plain_gossip = self.facts.algorithm == "gossip" and self._options.group is None
-        return not (self.facts.keeps_local_steps or (is_plain_gossip and not self.on_gpu))
+        return is_sparse or self.facts.clip_norm > 0 or not self.facts.keeps_local_steps
 
     def peers(self, weighs: bool) -> list[int]:
         """Returns the workers to whom later steps may send messages, beside all-reduces."""
