@@ -2,7 +2,7 @@
 
     PYTHON -m tests.peers.link_speed.benchmark --data=DATA --results=FILE      # as root
 
-It needs iproute2 and two quiet cores. It makes the runs that --results lacks, so name a new file
+It needs iproute2 and two free cores. It makes the runs that --results lacks, so name a new file
 after a change to Starling. A run that fails or hangs is recorded, and is tried again at a resume.
 tests.peers.link_speed.report prints the tables and draws the figure.
 
@@ -19,6 +19,10 @@ The clock runs from before the model is wrapped to the end of the final average.
 the imports, and the launcher's rendezvous. The speed-up is the wall time that one worker with the
 same seed needs for the same test loss, over the time taken. That time is interpolated between
 whole runs of six lengths, each with its own cosine schedule.
+
+The speed of a shared host's cores drifts by tens of percent. In each step every worker therefore
+times a fixed probe, which takes 1 % of the step, and a run's times are scaled by the probe's. The
+link's rate follows a short run of one worker just before.
 
 One worker's learning rate is the best of four or more, in factors of 2 and not at their edge. Every
 arm of two workers has the same batch in each worker, and sqrt(2) times that rate.
@@ -48,24 +52,35 @@ from tests.peers.payoff.training import Task, configure_torch
 _TASKS = {"translation": Translation, "gpt": Larger}
 _LEAST_STEPS = 24  # One worker's shortest run must outlast its start.
 _CALIBRATION_STEPS = 200
+_LINK_CALIBRATION_STEPS = 30
 _CALIBRATION_TIMEOUT_SECONDS = 600
 _TIMEOUT_FACTOR = 3
 _TIMEOUT_MARGIN_SECONDS = 20
 
 
-def _measure_setup(task: Task, args: argparse.Namespace) -> Json:
-    """The step time that this finds fixes the links' rates for all runs of a results file."""
-    hardware = machine.describe()
-    steps = min(_CALIBRATION_STEPS, args.steps)
+def _calibrate(task: Task, steps: int) -> list[Outcome]:
+    """Times one worker on each core."""
     runs = [Run(ALONE, seed, steps, task.rates[1], only_timed=True) for seed in range(2)]
-    outcomes = launcher.run_side_by_side(task, runs, _CALIBRATION_TIMEOUT_SECONDS)
+    return list(launcher.run_side_by_side(task, runs, _CALIBRATION_TIMEOUT_SECONDS).values())
+
+
+def _present_step_seconds(task: Task, setup: Json) -> float:
+    """Returns one worker's step time on the core that is now slower."""
+    probes = [outcome.probe_seconds for outcome in _calibrate(task, _LINK_CALIBRATION_STEPS)]
+    return float(setup["step_seconds"] * max(probes) / setup["probe_seconds"])
+
+
+def _measure_setup(task: Task, args: argparse.Namespace) -> Json:
+    hardware = machine.describe()
+    outcomes = _calibrate(task, min(_CALIBRATION_STEPS, args.steps))
     parameters = list(task.net().parameters())
     return {
         **_fixed_arguments(args),
         "batch": task.batch,
         "parameters": sum(parameter.numel() for parameter in parameters),
         "model_bytes": sum(parameter.nbytes for parameter in parameters),
-        "step_seconds": statistics.fmean(outcome.step_seconds for outcome in outcomes.values()),
+        "step_seconds": statistics.fmean(outcome.step_seconds for outcome in outcomes),
+        "probe_seconds": statistics.fmean(outcome.probe_seconds for outcome in outcomes),
         "frame_bytes": two_hosts.FRAME_BYTES,
         "congestion_control": two_hosts.CONGESTION_CONTROL,
         **hardware,
@@ -93,6 +108,11 @@ def _print_outcome(run: Run, outcome: Outcome) -> None:
     print(f"  {run}: {times}{loss}", *outcome.messages, sep="\n    ", flush=True)
 
 
+def _run_two_workers(task: Task, run: Run, setup: Json, timeout_seconds: float) -> Outcome:
+    step_seconds = _present_step_seconds(task, setup)
+    return launcher.run_two_workers(task, run, step_seconds, setup["model_bytes"], timeout_seconds)
+
+
 def _run_batch(task: Task, batch: Batch, results: Results) -> None:
     expected = expected_seconds(batch, results.setup["step_seconds"])
     timeout = _TIMEOUT_FACTOR * expected + _TIMEOUT_MARGIN_SECONDS
@@ -100,7 +120,7 @@ def _run_batch(task: Task, batch: Batch, results: Results) -> None:
         if batch[0].link is None:
             outcomes = launcher.run_side_by_side(task, batch, timeout)
         else:
-            outcomes = {batch[0]: launcher.run_two_workers(task, batch[0], results.setup, timeout)}
+            outcomes = {batch[0]: _run_two_workers(task, batch[0], results.setup, timeout)}
     except RunFailed as error:
         for run in batch:
             results.add_failure(run, str(error))
@@ -108,7 +128,7 @@ def _run_batch(task: Task, batch: Batch, results: Results) -> None:
         return
     for run, outcome in outcomes.items():
         results.add_outcome(run, outcome)
-        _print_outcome(run, outcome)
+        _print_outcome(run, results.outcomes[run])
 
 
 def _pending_batches(schedule: Schedule, results: Results, tried: set[Run]) -> list[Batch]:

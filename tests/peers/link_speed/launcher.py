@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 import torch.distributed as dist
 
-from tests.peers.link_speed import torchft_arm
+from tests.peers.link_speed import core_probe, torchft_arm
 from tests.peers.link_speed.arms import ARMS
 from tests.peers.link_speed.results import AUTO, CLUSTER, SITES, TORCHFT, Json, Outcome, Run
 from tests.peers.link_speed.two_hosts import TwoHosts
@@ -31,6 +31,7 @@ class _WorkerReport(NamedTuple):
     measurements: Json
     settings: Json
     loss: float | None
+    probe_windows: list[float]
 
 
 class _ProcessResults(NamedTuple):
@@ -82,7 +83,10 @@ def _train(worker: Worker, both_ended: Barrier | None = None) -> _WorkerReport:
     settings = worker.settings
     if ARMS[worker.run.arm].has_batch_policy:
         settings = {**settings, "scheduling policy": "batch"}
-    return _WorkerReport(measurements, settings, worker.test_loss() if has_loss else None)
+    loss = worker.test_loss() if has_loss else None
+    return _WorkerReport(
+        measurements, settings, loss, worker.probe.window_seconds(worker.run.steps)
+    )
 
 
 def _outcome(reports: list[_WorkerReport], log: str = "", **details: object) -> Outcome:
@@ -90,6 +94,7 @@ def _outcome(reports: list[_WorkerReport], log: str = "", **details: object) -> 
     return Outcome(
         seconds=max(worker["seconds"] for worker in workers),
         step_seconds=max(worker["step_seconds"] for worker in workers),
+        probe_seconds=core_probe.seconds_on_slower_core([one.probe_windows for one in reports]),
         loss=reports[0].loss,
         messages=[line for line in log.splitlines() if "starling:" in line],
         settings=reports[0].settings,
@@ -139,13 +144,15 @@ def run_side_by_side(task: Task, runs: list[Run], timeout_seconds: float) -> dic
     return first | second
 
 
-def run_two_workers(task: Task, run: Run, setup: Json, timeout_seconds: float) -> Outcome:
-    """`setup` has one worker's step time and the model's size, which decide the link's rate."""
+def run_two_workers(
+    task: Task, run: Run, step_seconds: float, model_bytes: int, timeout_seconds: float
+) -> Outcome:
+    """One worker's step time and the model's size decide the link's rate."""
     link = run.link
     assert link is not None
-    send_seconds = link.send_steps * setup["step_seconds"]
-    bytes_per_second = setup["model_bytes"] / send_seconds if send_seconds else None
-    hosts = TwoHosts(bytes_per_second, link.round_trip_steps * setup["step_seconds"])
+    send_seconds = link.send_steps * step_seconds
+    bytes_per_second = model_bytes / send_seconds if send_seconds else None
+    hosts = TwoHosts(bytes_per_second, link.round_trip_steps * step_seconds)
     barrier = FORK.Barrier(2)
     workers = []  # They outlive `work`, since each may hold what the other process still needs.
 

@@ -1,5 +1,6 @@
 """Checks the report's arithmetic on made-up results, without torch."""
 
+import functools
 import math
 import tempfile
 import unittest
@@ -22,6 +23,7 @@ from tests.peers.link_speed.results import (
 from tests.peers.link_speed.speedups import Point, Spread
 
 _STEP_SECONDS = 0.02
+_PROBE_SECONDS = 1e-4
 _RATE = 0.001
 _SLOW_CLUSTER = Link(CLUSTER, 8)
 _SITES = Link(SITES, 21, 0.5)
@@ -34,6 +36,9 @@ _RECIPE_MESSAGE = (
     "The expected speed-up over the fastest worker alone is 1.62, limited by the link. "
     "Depending on the task it lies between 1.35 and 1.75, if the learning rate suits."
 )
+
+
+_outcome = functools.partial(Outcome, probe_seconds=_PROBE_SECONDS)
 
 
 def _loss_after(steps: float) -> float:
@@ -77,17 +82,17 @@ class StoredResultsTest(unittest.TestCase):
         self.addCleanup(folder.cleanup)
         self.path = Path(folder.name, "results.jsonl")
         self.results = Results(self.path)
-        self.results.add_setup({"first_seed": 1})
-        self.results.add_outcome(Run(ALONE, 1, 1000, 4 * _RATE), Outcome(20, _STEP_SECONDS, 9.0))
+        self.results.add_setup({"first_seed": 1, "probe_seconds": _PROBE_SECONDS})
+        self.results.add_outcome(Run(ALONE, 1, 1000, 4 * _RATE), _outcome(20, _STEP_SECONDS, 9.0))
         for seed in (1, 2):
             for steps in (500, 1000, 2200):
-                outcome = Outcome(steps * _STEP_SECONDS, _STEP_SECONDS, _loss_after(steps))
+                outcome = _outcome(steps * _STEP_SECONDS, _STEP_SECONDS, _loss_after(steps))
                 self.results.add_outcome(Run(ALONE, seed, steps, _RATE), outcome)
 
     def _add(self, run: Run, seconds: float, worth: float) -> None:
         loss = _loss_after(worth * run.steps)
-        details = {"workers": [{"choices": []}], "emulation_seconds": 0}
-        outcome = Outcome(seconds, seconds / run.steps, loss, [_RECIPE_MESSAGE], details=details)
+        details = {"workers": [{"choices": [], "seconds": seconds}], "emulation_seconds": 0}
+        outcome = _outcome(seconds, seconds / run.steps, loss, [_RECIPE_MESSAGE], details=details)
         self.results.add_outcome(run, outcome)
 
     def test_a_resume_repeats_only_what_has_failed_or_is_missing(self) -> None:
@@ -107,10 +112,17 @@ class StoredResultsTest(unittest.TestCase):
         self.assertAlmostEqual(score.step_worth, 2)
         self.assertAlmostEqual(score.speedup, 1.6)
 
+    def test_a_slower_core_does_not_count_against_a_system(self) -> None:
+        slowed = Outcome(30, 0.03, _loss_after(2000), probe_seconds=1.2 * _PROBE_SECONDS)
+        self.results.add_outcome(Run("ddp", 1, 1000, _RATE, UNLIMITED), slowed)
+        (score,) = speedups.cell_scores(Results(self.path), "ddp", UNLIMITED)
+        self.assertAlmostEqual(score.outcome.step_seconds, 0.025)
+        self.assertAlmostEqual(score.speedup, 1.6)
+
     def test_a_short_run_is_extended_by_its_steady_step(self) -> None:
         self._add(Run("ddp", 1, 1000, _RATE, UNLIMITED), seconds=22, worth=2)
         short = Run("ddp", 1, 20, _RATE, _SLOW_CLUSTER, only_timed=True)
-        self.results.add_outcome(short, Outcome(seconds=6, step_seconds=0.2))
+        self.results.add_outcome(short, _outcome(seconds=6, step_seconds=0.2))
         (score,) = speedups.cell_scores(self.results, "ddp", _SLOW_CLUSTER)
         self.assertAlmostEqual(score.outcome.seconds, 202)
         self.assertAlmostEqual(score.speedup, 40 / 202)
@@ -122,9 +134,9 @@ class StoredResultsTest(unittest.TestCase):
         self.assertEqual(f"{speedups.speedup_of(scores):.2f}", "1.15 ± 0.07")
 
     def test_the_report_says_if_the_machine_was_not_quiet(self) -> None:
-        self.results.add_outcome(Run(ALONE, 3, 500, _RATE), Outcome(11, 0.022, 3.0))
+        self.results.add_outcome(Run(ALONE, 3, 500, _RATE), _outcome(11, 0.022, 3.0))
         self.assertNotIn("not quiet", report.as_markdown(self.results))
-        self.results.add_outcome(Run(ALONE, 3, 1000, _RATE), Outcome(26, 0.026, 2.5))
+        self.results.add_outcome(Run(ALONE, 3, 1000, _RATE), _outcome(26, 0.026, 2.5))
         self.assertIn("between 20.0 and 26.0 ms", report.as_markdown(self.results).splitlines()[0])
 
     def test_the_report_shows_a_peer_that_wins(self) -> None:

@@ -77,6 +77,14 @@ class Outcome:
     messages: list[str] = dataclasses.field(default_factory=list)  # that Starling has printed
     settings: Json = dataclasses.field(default_factory=dict)  # of the arm
     details: Json = dataclasses.field(default_factory=dict)
+    probe_seconds: float = dataclasses.field(kw_only=True)  # of core_probe.py, during the run
+
+    def on_cores_with(self, probe_seconds: float) -> "Outcome":
+        """Scales the two times to cores of another speed. The details stay as measured."""
+        factor = probe_seconds / self.probe_seconds
+        return dataclasses.replace(
+            self, seconds=factor * self.seconds, step_seconds=factor * self.step_seconds
+        )
 
 
 def _parse_run(fields: Json) -> Run:
@@ -85,7 +93,10 @@ def _parse_run(fields: Json) -> Run:
 
 
 class Results:
-    """A file whose first line is the setup. Each other line is a run's outcome or its failure."""
+    """A file whose first line is the setup. Each other line is a run's outcome or its failure.
+
+    The file has the times as measured. `outcomes` has them at the speed of the setup's cores.
+    """
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -104,7 +115,8 @@ class Results:
         if "failure" in row:
             self.failures[run] = row["failure"]
         else:
-            self.outcomes[run] = Outcome(**row["outcome"])
+            measured = Outcome(**row["outcome"])
+            self.outcomes[run] = measured.on_cores_with(self.setup["probe_seconds"])
             self.failures.pop(run, None)
 
     def _append(self, row: Json) -> None:

@@ -1,5 +1,6 @@
 """Turns stored losses and times into speed-ups over one worker."""
 
+import dataclasses
 import itertools
 import math
 import statistics
@@ -114,7 +115,7 @@ def whole_runs(results: Results, arm: str, link: Link) -> dict[Run, Outcome]:
         trained = results.select(arm=arm, link=UNLIMITED, seed=short.seed, only_timed=False)
         for run, outcome in trained.items():
             seconds = timing.seconds + (run.steps - short.steps) * timing.step_seconds
-            whole = Outcome(seconds, timing.step_seconds, outcome.loss, settings=timing.settings)
+            whole = dataclasses.replace(timing, seconds=seconds, loss=outcome.loss)
             runs[run._replace(link=link)] = whole
     return runs
 

@@ -180,7 +180,7 @@ def choice_table(results: Results) -> str:
                 "" if goodput is None else f"{goodput:.2f}",
                 f"{1e3 * outcome.step_seconds:.1f}",
                 _waiting_text(workers),
-                f"{outcome.details['emulation_seconds'] / outcome.seconds:.1%}",
+                f"{outcome.details['emulation_seconds'] / workers[0]['seconds']:.1%}",
             ]
             rows.append(row)
     return _markdown(header, rows)

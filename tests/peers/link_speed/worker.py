@@ -6,6 +6,7 @@ from collections.abc import Iterable
 import torch
 from torch import nn
 
+from tests.peers.link_speed.core_probe import CoreProbe
 from tests.peers.link_speed.results import Json, Run
 from tests.peers.payoff.network import bytes_sent
 from tests.peers.payoff.training import Task, evaluate
@@ -27,6 +28,7 @@ class Worker:
         self.settings: Json = {}  # what the arm has chosen
         self.details: Json = {}  # what the arm has measured
         self.kept_open: list[object] = []  # what the other worker may need after this one's end
+        self.probe = CoreProbe()
         self._rows = task.rows(run.steps, run.seed, rank, has_all=True)
         self._step_ends: dict[int, float] = {}  # by step, since the clock's start
         self._begin = 0.0
@@ -55,6 +57,7 @@ class Worker:
             rows = self._rows[step]
             before_passes = time.thread_time()
             loss = self.task.loss(model(inputs[rows]), targets[rows])
+            self.probe.sample()
             loss.backward()
             self._passes_seconds += time.thread_time() - before_passes
             if optimizer is not None:
