@@ -3,7 +3,7 @@
     PYTHON -m tests.peers.link_speed.benchmark --data=DATA --results=FILE      # as root
 
 It needs iproute2 and two free cores. It makes the runs that --results lacks, so name a new file
-after a change to Starling. A run that fails or hangs is recorded, and is tried again at a resume.
+after a change to Starling. A run that fails or hangs is recorded, and gets three tries.
 tests.peers.link_speed.report prints the tables and draws the figure.
 
 The task `translation` is held out, and must stay out of all fits of auto's tables and of the
@@ -22,7 +22,8 @@ whole runs of six lengths, each with its own cosine schedule.
 
 The speed of a shared host's cores drifts by tens of percent. In each step every worker therefore
 times a fixed probe, which takes 1 % of the step, and a run's times are scaled by the probe's. The
-link's rate follows a short run of one worker just before.
+link's rate follows the probe in a short run of one worker just before. A run whose probe is over
+15 % off the usual gets three tries too, and the nearest counts.
 
 One worker's learning rate is the best of four or more, in factors of 2 and not at their edge. Every
 arm of two workers has the same batch in each worker, and sqrt(2) times that rate.
@@ -33,6 +34,7 @@ step and its final average. torchft tries five settings with the first seed, and
 """
 
 import argparse
+import dataclasses
 import gc
 import importlib
 import os
@@ -54,6 +56,7 @@ _LEAST_STEPS = 24  # One worker's shortest run must outlast its start.
 _CALIBRATION_STEPS = 200
 _LINK_CALIBRATION_STEPS = 30
 _CALIBRATION_TIMEOUT_SECONDS = 600
+_TRIES = 3
 _TIMEOUT_FACTOR = 3
 _TIMEOUT_MARGIN_SECONDS = 20
 
@@ -64,10 +67,9 @@ def _calibrate(task: Task, steps: int) -> list[Outcome]:
     return list(launcher.run_side_by_side(task, runs, _CALIBRATION_TIMEOUT_SECONDS).values())
 
 
-def _present_step_seconds(task: Task, setup: Json) -> float:
-    """Returns one worker's step time on the core that is now slower."""
-    probes = [outcome.probe_seconds for outcome in _calibrate(task, _LINK_CALIBRATION_STEPS)]
-    return float(setup["step_seconds"] * max(probes) / setup["probe_seconds"])
+def _present_probe_seconds(task: Task) -> float:
+    """Returns the probe's time on the core that is now slower."""
+    return max(outcome.probe_seconds for outcome in _calibrate(task, _LINK_CALIBRATION_STEPS))
 
 
 def _measure_setup(task: Task, args: argparse.Namespace) -> Json:
@@ -109,8 +111,15 @@ def _print_outcome(run: Run, outcome: Outcome) -> None:
 
 
 def _run_two_workers(task: Task, run: Run, setup: Json, timeout_seconds: float) -> Outcome:
-    step_seconds = _present_step_seconds(task, setup)
-    return launcher.run_two_workers(task, run, step_seconds, setup["model_bytes"], timeout_seconds)
+    before = _present_probe_seconds(task)
+    step_seconds = setup["step_seconds"] * before / setup["probe_seconds"]
+    model_bytes = setup["model_bytes"]
+    outcome = launcher.run_two_workers(task, run, step_seconds, model_bytes, timeout_seconds)
+    if not run.only_timed:
+        return outcome
+    # Such a run may wait for the link. That slows the probe, and is a cost of the system.
+    around = statistics.fmean([before, _present_probe_seconds(task)])
+    return dataclasses.replace(outcome, probe_seconds=around)
 
 
 def _run_batch(task: Task, batch: Batch, results: Results) -> None:
@@ -132,11 +141,11 @@ def _run_batch(task: Task, batch: Batch, results: Results) -> None:
 
 
 def _pending_batches(schedule: Schedule, results: Results, tried: set[Run]) -> list[Batch]:
-    """Returns the runs that have no outcome and were not tried, each of them once."""
+    """Returns the runs that have no sound outcome and were not tried, each of them once."""
     pending = []
     seen = set(tried)
     for batch in schedule.batches():
-        runs = [run for run in results.missing(batch) if run not in seen]
+        runs = [run for run in results.missing(batch) + results.disturbed(batch) if run not in seen]
         seen.update(runs)
         if runs:
             pending.append(runs)
@@ -198,8 +207,11 @@ def main() -> int:
     links = [link for link in LINKS if link.send_steps in args.links]
     rate = args.lr or task.rates[1]
     selection = Selection(args.arms, links, args.seeds, args.steps, rate, args.lr is None)
-    _run_missing(task, Schedule(selection, results), results)
+    for _ in range(_TRIES):  # A disturbance lasts minutes, so a try follows all other runs.
+        _run_missing(task, Schedule(selection, results), results)
     gc.unfreeze()  # Extension modules would otherwise report leaks at the exit.
+    for run in results.disturbed(list(results.outcomes)):
+        print(f"disturbed: {run}")
     for run in results.failures:
         print(f"failed: {run}")
     return 1 if results.failures else 0

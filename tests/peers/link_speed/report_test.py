@@ -119,6 +119,14 @@ class StoredResultsTest(unittest.TestCase):
         self.assertAlmostEqual(score.outcome.step_seconds, 0.025)
         self.assertAlmostEqual(score.speedup, 1.6)
 
+    def test_a_disturbed_run_is_repeated_and_the_nearest_try_counts(self) -> None:
+        run = Run("ddp", 1, 1000, _RATE, UNLIMITED)
+        for slowdown, loss, disturbed in (1.5, 1.0, [run]), (1.1, 2.0, []), (0.7, 3.0, []):
+            outcome = Outcome(30, 0.03, loss, probe_seconds=slowdown * _PROBE_SECONDS)
+            self.results.add_outcome(run, outcome)
+            self.assertEqual(self.results.disturbed([run]), disturbed)
+        self.assertEqual(Results(self.path).outcomes[run].loss, 2.0)
+
     def test_a_short_run_is_extended_by_its_steady_step(self) -> None:
         self._add(Run("ddp", 1, 1000, _RATE, UNLIMITED), seconds=22, worth=2)
         short = Run("ddp", 1, 20, _RATE, _SLOW_CLUSTER, only_timed=True)

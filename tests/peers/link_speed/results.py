@@ -2,6 +2,7 @@
 
 import dataclasses
 import json
+import math
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -22,6 +23,8 @@ LABELS = {
     "gossip": "Starling, gossip with AccumAdam",
     TORCHFT: "torchft, Streaming DiLoCo",
 }  # of the arms with two workers
+# Within this factor of the setup's speed, a step's time follows the probe's to a few percent.
+_MOST_DRIFT = 1.15
 
 
 class Link(NamedTuple):
@@ -77,7 +80,7 @@ class Outcome:
     messages: list[str] = dataclasses.field(default_factory=list)  # that Starling has printed
     settings: Json = dataclasses.field(default_factory=dict)  # of the arm
     details: Json = dataclasses.field(default_factory=dict)
-    probe_seconds: float = dataclasses.field(kw_only=True)  # of core_probe.py, during the run
+    probe_seconds: float = dataclasses.field(kw_only=True)  # how slow the cores were
 
     def on_cores_with(self, probe_seconds: float) -> "Outcome":
         """Scales the two times to cores of another speed. The details stay as measured."""
@@ -95,7 +98,8 @@ def _parse_run(fields: Json) -> Run:
 class Results:
     """A file whose first line is the setup. Each other line is a run's outcome or its failure.
 
-    The file has the times as measured. `outcomes` has them at the speed of the setup's cores.
+    The file has the times as measured. `outcomes` has them at the speed of the setup's cores, and
+    of a run's tries it has the one that was nearest to that speed.
     """
 
     def __init__(self, path: Path) -> None:
@@ -114,10 +118,13 @@ class Results:
         run = _parse_run(row["run"])
         if "failure" in row:
             self.failures[run] = row["failure"]
-        else:
-            measured = Outcome(**row["outcome"])
-            self.outcomes[run] = measured.on_cores_with(self.setup["probe_seconds"])
-            self.failures.pop(run, None)
+            return
+        outcome = Outcome(**row["outcome"]).on_cores_with(self.setup["probe_seconds"])
+        self.outcomes[run] = min(self.outcomes.get(run, outcome), outcome, key=self._drift)
+        self.failures.pop(run, None)
+
+    def _drift(self, outcome: Outcome) -> float:
+        return abs(math.log(outcome.probe_seconds / self.setup["probe_seconds"]))
 
     def _append(self, row: Json) -> None:
         line = json.dumps(row)
@@ -137,6 +144,11 @@ class Results:
     def missing(self, runs: list[Run]) -> list[Run]:
         """Returns the runs without an outcome, which include those that have failed."""
         return [run for run in runs if run not in self.outcomes]
+
+    def disturbed(self, runs: list[Run]) -> list[Run]:
+        """Returns the runs whose cores were too far from the setup's speed in every try."""
+        finished = [run for run in runs if run in self.outcomes]
+        return [run for run in finished if self._drift(self.outcomes[run]) > math.log(_MOST_DRIFT)]
 
     def select(self, **fields: object) -> dict[Run, Outcome]:
         """Returns the outcomes of the runs that have these values."""
