@@ -7,7 +7,7 @@ import numpy as np
 import torch
 
 _WINDOW_STEPS = 50
-_TRIMMED_SHARE = 0.1  # at each end of a window's times, which leaves out the kernel's interrupts
+_TRIMMED_SHARE = 0.1  # at each end of a window's times, which leaves out interruptions
 _MATRIX_SIZE = 128
 _SMALL_OPERATIONS = 30
 
@@ -32,9 +32,10 @@ class CoreProbe:
 
     def sample(self) -> None:
         self._work()  # What a system has done to the caches must not count as a slower core.
-        begin = time.thread_time()
+        # Reading the thread's own clock would let a system's background threads take the core.
+        begin = time.perf_counter()
         self._work()
-        self._seconds.append(time.thread_time() - begin)
+        self._seconds.append(time.perf_counter() - begin)
 
     def window_seconds(self, steps: int) -> list[float]:
         """Returns the probe's time in each window of a run that has this many steps."""
