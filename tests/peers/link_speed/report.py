@@ -13,7 +13,7 @@ from pathlib import Path
 from tests.peers.link_speed import drawing, tables
 from tests.peers.link_speed.results import ALONE, Results
 
-# One worker's slowest run over its fastest, in time per step. It is 1.09 in results.jsonl.
+# One worker's slowest run over its fastest, in scaled time per step. It is 1.07 in results.jsonl.
 _MOST_UNSTEADINESS = 1.15
 _LEGEND = """\
 A link is named by the steps in which it sends the float32 model. A figure is the mean over the
