@@ -83,6 +83,10 @@ struct ExchangeOptions {
 
   // A group sum is part of gossip, so its members need not agree on its outcome (Work::lapsed).
   bool may_lapse = false;
+
+  // A gather may be held until EndOfStep, to share a message with others (gather_packer.h). All
+  // members then begin the same gathers before they wait for any.
+  bool may_be_packed = false;
 };
 
 // One worker's connection to all others. Only that worker's thread may use it, and the calls of

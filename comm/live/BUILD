@@ -135,6 +135,7 @@ starling_library(
     deps = [
         "//comm:communicator",
         "//comm:exchanging",
+        "//comm:gather_packer",
         "//comm:mailbox",
         "//core:clock",
     ],

@@ -122,6 +122,7 @@ class AtomicCollectives::Attempt {
       options_.deadline = std::max(options_.deadline, collective->timeout);
       RETURN_IF_ERROR(Begin(collective));
     }
+    owner_->comm_->EndOfStep();
     RETURN_IF_ERROR(AwaitWorks(/*bytes_left=*/-1));
     const auto hold = [&](MembershipAgent::Counters* counters) {
       counters->held = transaction_->number + 1;
@@ -138,9 +139,11 @@ class AtomicCollectives::Attempt {
   absl::Status Begin(Collective* all) {
     const MembershipOptions& site = agent_->options();
     Communicator* const comm = owner_->comm_.get();
-    if (all->gathers)
-      return Add(all->Start(comm, site.shards, site.name.shard, view_.lost, NextKey(), options_),
-                 0);
+    if (all->gathers) {
+      ExchangeOptions options = options_;
+      options.may_be_packed = all->may_be_packed;
+      return Add(all->Start(comm, site.shards, site.name.shard, view_.lost, NextKey(), options), 0);
+    }
     const std::vector<int> ranks = all->Ranks(site.shards, site.name.shard, view_.lost);
     const auto slice = static_cast<int64_t>(ranks.size()) * kLinkPieceBytes / SizeOf(all->own.type);
     for (int64_t at = 0; at == 0 || at < all->own.count; at += slice) {
@@ -290,8 +293,9 @@ std::unique_ptr<Work> AtomicCollectives::Start(std::shared_ptr<Collective> colle
     queue_.push_back(std::make_shared<Transaction>());
     queue_.back()->number = agent_->BeginTransaction();
   }
+  // What may be held needs no thread before the transaction is sealed.
+  if (!collective->may_be_packed) begun_.notify_one();
   queue_.back()->collectives.push_back(std::move(collective));
-  begun_.notify_one();
   return std::make_unique<TransactionWork>(this, queue_.back());
 }
 

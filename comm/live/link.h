@@ -19,6 +19,7 @@
 #include "absl/types/span.h"
 #include "comm/communicator.h"
 #include "comm/exchanging.h"
+#include "comm/gather_packer.h"
 #include "comm/mailbox.h"
 
 namespace starling {
@@ -100,6 +101,13 @@ class LinkCommunicator final : public Communicator {
   LiveLink* link() const { return link_.get(); }
   void Abort(const absl::Status&) override {}
 
+  absl::StatusOr<std::unique_ptr<Work>> AllGather(absl::Span<const int> group, MessageKey key,
+                                                  absl::Span<const Buffer> parts,
+                                                  const ExchangeOptions& options) override {
+    return packer_.AllGather(group, key, parts, options);
+  }
+  void EndOfStep() override { packer_.Flush(); }
+
  private:
   absl::StatusOr<std::unique_ptr<Work>> StartExchange(absl::Span<const Send> sends,
                                                       absl::Span<const Receive> receives,
@@ -108,6 +116,7 @@ class LinkCommunicator final : public Communicator {
   }
 
   const std::shared_ptr<LiveLink> link_;
+  GatherPacker packer_{this};
 };
 
 }  // namespace starling

@@ -50,14 +50,15 @@ class StagedWork final : public AwaitedWork {
 
   absl::Status StartCollective(Members* members, absl::Span<const int> group, MessageKey key,
                                Buffer own, absl::Span<const Buffer> parts, bool measures,
-                               absl::Duration timeout) {
+                               const ExchangeOptions& options) {
     collective_ = std::make_shared<Collective>();
     Collective& all = *collective_;
     all.gathers = !parts.empty();
+    all.may_be_packed = options.may_be_packed;
     all.group.assign(group.begin(), group.end());
     all.key = key;
     all.measures = measures;
-    if (measures) all.timeout = timeout;
+    if (measures) all.timeout = options.deadline;
     const int64_t results = own.count * (all.gathers ? static_cast<int64_t>(group.size()) : 1);
     const int64_t copied = lends_ && own.place == Place::kHost ? 0 : own.count;
     ASSIGN_OR_RETURN(all.memory, comm_->TakeScratch(copied + results, own.type, Place::kHost));
@@ -175,7 +176,7 @@ absl::StatusOr<std::unique_ptr<Work>> MemberCommunicator::AllReduceSum(
   if (!options.may_lapse) {
     RETURN_IF_ERROR(work->StartCollective(members_, group, key, values, {},
                                           is_trainers_ && key.stream == kCollectivesStream,
-                                          options.deadline));
+                                          options));
     return work;
   }
   GossipExchange gossip;
@@ -196,7 +197,8 @@ absl::StatusOr<std::unique_ptr<Work>> MemberCommunicator::AllGather(
   }
   auto work = std::make_unique<StagedWork>(this, /*lends=*/!is_trainers_);
   work->Record(sends, options.traffic);
-  RETURN_IF_ERROR(work->StartCollective(members_, group, key, own, parts, /*measures=*/false, {}));
+  RETURN_IF_ERROR(
+      work->StartCollective(members_, group, key, own, parts, /*measures=*/false, options));
   return work;
 }
 

@@ -42,6 +42,7 @@ class ExchangeNumbers {
 // An all-reduce or all-gather in host memory. It is out of place, so that it can be repeated.
 struct Collective {
   bool gathers = false;
+  bool may_be_packed = false;  // as in ExchangeOptions
   std::vector<int> group;
   MessageKey key;
   Arena memory;

@@ -88,6 +88,7 @@ starling_library(
     deps = [
         ":loop_plan",
         "//comm:communicator",
+        "//comm:gather_packer",
         "//core:buffer",
         "//core:clock",
         "//core:status",

@@ -17,6 +17,7 @@
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "comm/communicator.h"
+#include "comm/gather_packer.h"
 #include "core/buffer.h"
 #include "python/loop/loop_plan.h"
 
@@ -49,6 +50,13 @@ class TorchCommunicator final : public Communicator {
                                                      Buffer values,
                                                      const ExchangeOptions& options) override;
 
+  absl::StatusOr<std::unique_ptr<Work>> AllGather(absl::Span<const int> group, MessageKey key,
+                                                  absl::Span<const Buffer> parts,
+                                                  const ExchangeOptions& options) override {
+    return packer_.AllGather(group, key, parts, options);
+  }
+  void EndOfStep() override { packer_.Flush(); }
+
  private:
   absl::StatusOr<std::unique_ptr<Work>> StartExchange(absl::Span<const Send> sends,
                                                       absl::Span<const Receive> receives,
@@ -56,6 +64,7 @@ class TorchCommunicator final : public Communicator {
 
   TorchTransport* const transport_;
   const bool overlaps_;  // whether the algorithm computes between an exchange and its use
+  GatherPacker packer_{this};
 };
 
 }  // namespace starling

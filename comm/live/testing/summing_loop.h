@@ -105,7 +105,9 @@ class SummingLoop {
     for (double& part : gathered) parts.push_back({&part, 1, DType::kF64});
     ASSIGN_OR_RETURN(const auto sum,
                      comm_.AllReduceSum(group_, {1, step_}, AsBuffer(absl::MakeSpan(sums)), {}));
-    ASSIGN_OR_RETURN(const auto gather, comm_.AllGather(group_, {2, step_}, parts, {}));
+    ExchangeOptions options;
+    options.may_be_packed = step_ % 2 == 0;
+    ASSIGN_OR_RETURN(const auto gather, comm_.AllGather(group_, {2, step_}, parts, options));
     for (Work* const work : {sum.get(), gather.get()}) {
       if (!work->Wait().ok()) members_->Leave(/*waits=*/false);  // They may still read the values.
       RETURN_IF_ERROR(work->Wait());

@@ -137,6 +137,7 @@ absl::Status RowWeights::Begin(const Worker& worker, absl::Span<const int> membe
   if (members.size() == 1) return absl::OkStatus();
   ExchangeOptions options;
   options.deadline = worker.mixing.deadline;
+  options.may_be_packed = true;
   ASSIGN_OR_RETURN(work_,
                    worker.comm->AllGather(members, {kRowSquaresStream, round}, parts, options));
   return worker.mixing.overlap ? absl::OkStatus() : work_->Wait();

@@ -77,6 +77,7 @@ absl::Status PendingScreen::Begin(const Worker& worker, absl::Span<const int> me
   ExchangeOptions options;
   options.deadline = worker.mixing.deadline;
   options.traffic = Traffic::kMeasurement;
+  options.may_be_packed = true;
   ASSIGN_OR_RETURN(work_, worker.comm->AllGather(members, {stream, round}, parts, options));
   return absl::OkStatus();
 }
