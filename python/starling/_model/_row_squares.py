@@ -61,8 +61,10 @@ def give_to(
 
 
 def _as_matrix(tensor: torch.Tensor, rows: range) -> torch.Tensor:
-    selected = torch.atleast_1d(local(tensor))[rows.start : rows.stop]
-    return selected.reshape(len(rows), -1)
+    values = local(tensor)
+    if len(rows) < count_rows(values):
+        values = values[rows.start : rows.stop]
+    return values if values.dim() == 2 else values.reshape(len(rows), -1)
 
 
 def _is_by_row(value: object, parameter: torch.Tensor) -> bool:
@@ -96,6 +98,11 @@ def _bias_corrections(moments: Sequence[_Moments]) -> list[float]:
     return [correction or math.nan for correction in corrections]
 
 
+def _row_means(matrix: torch.Tensor, is_squared: bool) -> torch.Tensor:
+    squares = matrix if is_squared else matrix.float().square()
+    return squares.mean(1, dtype=torch.float32)
+
+
 def _mean_squares(moments: Sequence[_Moments]) -> list[torch.Tensor]:
     """On a GPU, matrices of one width and type are reduced together.
 
@@ -105,16 +112,16 @@ def _mean_squares(moments: Sequence[_Moments]) -> list[torch.Tensor]:
     found: dict[int, torch.Tensor] = {}
     for index, (matrix, is_squared, *_) in enumerate(moments):
         if is_squared and matrix.shape[1] == 1:
-            found[index] = matrix[:, 0].float()
-            continue
-        kind = matrix.shape[1], matrix.dtype, is_squared
-        kinds.setdefault(kind if _device.is_gpu(matrix.device) else index, []).append(index)
+            found[index] = matrix.squeeze(1).float()
+        elif _device.is_gpu(matrix.device):
+            kinds.setdefault((matrix.shape[1], matrix.dtype, is_squared), []).append(index)
+        else:
+            found[index] = _row_means(matrix, is_squared)
     for indices in kinds.values():
         for slab in _batches.slabs(indices, lambda i: moments[i].matrix.numel(), _device.chunk()):
             matrices = [moments[index].matrix for index in slab]
             joined = torch.cat(matrices) if len(slab) > 1 else matrices[0]
-            squares = joined if moments[slab[0]].is_squared else joined.float().square()
-            means = squares.mean(1, dtype=torch.float32).split([*map(len, matrices)])
+            means = _row_means(joined, moments[slab[0]].is_squared).split([*map(len, matrices)])
             found.update(zip(slab, means, strict=True))
     return [found[index] for index in range(len(moments))]
 
