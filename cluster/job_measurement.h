@@ -41,6 +41,9 @@ struct JobMeasurement {
   double overhead_ms = 0;
   double all_reduce_work_ms = 0;
 
+  // What DDP takes to copy the gradients into its buckets and out of them, at any width.
+  double reducer_ms = 0;
+
   // What a quantized all-reduce was measured to take beyond its prediction. It may be negative.
   double quantized_excess_ms = 0;
 

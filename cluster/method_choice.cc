@@ -75,7 +75,7 @@ JobMeasurement ByNode(const JobMeasurement& job) {
     if (job.step_ms[process] > job.step_ms[of_node]) of_node = process;
   }
   const double wait_ms = job.node_time_share > 0 ? job.AllReduceWaitMs(job.node_time_share) : 0;
-  const double work_ms = ProcessesPerNode(job) > 1 ? job.all_reduce_work_ms : 0;
+  const double work_ms = ProcessesPerNode(job) > 1 ? job.all_reduce_work_ms + job.reducer_ms : 0;
   JobMeasurement grouped = job;
   grouped.step_ms.clear();
   grouped.may_idle.clear();
@@ -95,7 +95,7 @@ MethodPrediction PredictAllReduce(const JobMeasurement& job, double wait_ms, dou
   MethodPrediction prediction;
   prediction.wait_ms = wait_ms;
   prediction.work_ms = work_ms;
-  prediction.step_ms = job.SlowestStepMs() + job.overhead_ms + wait_ms + work_ms;
+  prediction.step_ms = job.SlowestStepMs() + job.overhead_ms + job.reducer_ms + wait_ms + work_ms;
   prediction.goodput = processes / prediction.step_ms / job.StepsApartPerMs();
   prediction.speedup =
       worth * StepSpeedupOfAllReduce(processes) * job.FastestStepMs() / prediction.step_ms;

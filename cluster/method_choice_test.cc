@@ -141,7 +141,8 @@ TEST(MethodChoice, LocalStepsSaveTheWorkOfAllReduceUnlessTheNodesNeedIt) {
     const std::vector<MethodCandidate> candidates = CandidatesFor(job);
     const double exact_ms = candidates.front()(job).step_ms;
     const double local_ms = candidates.back()(job).step_ms;
-    job.all_reduce_work_ms = 50;
+    job.all_reduce_work_ms = 30;
+    job.reducer_ms = 20;
     EXPECT_NEAR(candidates.front()(job).step_ms - exact_ms, 50, 1e-9);
     return candidates.back()(job).step_ms - local_ms;
   };

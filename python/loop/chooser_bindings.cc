@@ -35,6 +35,7 @@ JobMeasurement MeasurementOf(py::handle given) {
   Read(given, "jitter_ms", &job.jitter_ms);
   Read(given, "overhead_ms", &job.overhead_ms);
   Read(given, "all_reduce_work_ms", &job.all_reduce_work_ms);
+  Read(given, "reducer_ms", &job.reducer_ms);
   Read(given, "quantized_excess_ms", &job.quantized_excess_ms);
   Read(given, "node_time_share", &job.node_time_share);
   if (!given.attr("buckets").is_none()) {

@@ -15,8 +15,11 @@ import torch
 from fake_times import pretend_probes
 from staged_jobs import on_nodes_of, printed
 from starling._auto import _review, _spans, _timing, _window
+from starling._auto._stage_choice import StageChooser
+from starling._base import _torch_internals
 from starling._base.gpu import _instants
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
+from starling._ddp._wait_meter import WaitMeter
 from starling._method.engine._session import Session
 from starling._method.engine._stepper import Stepper
 from starling._method.lanes._executor import THREAD_NAME
@@ -103,6 +106,25 @@ class ExactStageTest(unittest.TestCase):
         work_for_each_bucket(core, 15)
         messages = messages_of(core, 8, lambda _: core.lose_core(10, to_own_thread=True))
         self.assertEqual(goodputs(messages), [100 / 125])
+
+    @on(2)
+    def test_the_goodput_counts_ddps_copies_into_and_out_of_its_buckets(self):
+        core = FakeCore()
+        time_reducer = WaitMeter.time_reducer
+
+        def with_slow_copies(meter):  # DDP queues its own callback at this point.
+            time_reducer(meter)
+            _torch_internals.after_backward(lambda: core.run(12.5))
+
+        with mock.patch.object(WaitMeter, "time_reducer", with_slow_copies):
+            messages = messages_of(core, 8, lambda _: core.run(12.5))
+        self.assertEqual(goodputs(messages), [100 / 125])
+
+    @on(2)
+    def test_the_time_of_the_first_choice_is_no_part_of_a_step(self):
+        core = FakeCore()
+        core.charge(StageChooser, "add", 25)
+        self.assertEqual(goodputs(messages_of(core, 8)), [1])
 
     @on(2)
     def test_a_lone_worker_would_also_lose_its_core_to_other_processes(self):

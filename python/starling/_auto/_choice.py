@@ -45,6 +45,7 @@ class Measurement:
     jitter_ms: float = 0
     overhead_ms: float = 0
     all_reduce_work_ms: float = 0
+    reducer_ms: float = 0
     quantized_excess_ms: float = 0
 
 

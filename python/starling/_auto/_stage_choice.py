@@ -205,6 +205,7 @@ class StageChooser:
         slowest_ms = max(waits.alone_ms)
         lost_ms = max(0, waits.compute_ms - slowest_ms)
         work_ms = min(waits.work_ms, lost_ms)
+        reducer_ms = min(waits.reducer_ms, lost_ms - work_ms)
         if running.method is Method.EXACT:
             self._exact_work_ms = work_ms
         if self._buckets is None or running.method is not Method.QUANTIZED:
@@ -217,7 +218,8 @@ class StageChooser:
         keeps_buckets = probed is not None and bool(probed.obstacle)  # It may hold on to the DDP.
         times = Measurement(
             step_ms=waits.alone_ms,
-            overhead_ms=lost_ms - work_ms,
+            overhead_ms=lost_ms - work_ms - reducer_ms,
+            reducer_ms=reducer_ms,
             all_reduce_work_ms=self._exact_work_ms,
             may_idle=processes * [False],
             node=processes * [0] if job.is_on_one_machine else job.node,
@@ -253,7 +255,7 @@ class StageChooser:
         index = widths.index(width) if width in widths else 0
         # What the prediction lacks of the wait, any method would have to wait too.
         unexplained_ms = max(0, waits.wait_ms - predictions[index].wait_ms)
-        work_ms = waits.compute_ms - max(waits.alone_ms) - times.overhead_ms
+        work_ms = waits.compute_ms - max(waits.alone_ms) - times.overhead_ms - times.reducer_ms
         estimated = dataclasses.replace(times, overhead_ms=times.overhead_ms + unexplained_ms)
         if running.bits:
             self._quantized_excess_ms = work_ms - predictions[index].work_ms

@@ -36,8 +36,9 @@ class Waits(NamedTuple):
     """The typical step of a window."""
 
     kind: WindowKind
-    compute_ms: float  # of the slowest process, with its `work_ms`
+    compute_ms: float  # of the slowest process, with the next two
     work_ms: float
+    reducer_ms: float
     alone_ms: list[float]  # by process
     wait_ms: float
     overlap_ms: float
@@ -106,6 +107,7 @@ class WaitReview:
             kind=kind,
             compute_ms=max(compute_ms, _SHORTEST_STEP_MS),
             work_ms=statistics.median_low(step.work_ms for step in window),
+            reducer_ms=statistics.median_low(step.reducer_ms for step in window),
             alone_ms=[*map(statistics.median_low, self._alone_ms)],
             wait_ms=wait_ms,
             overlap_ms=statistics.median_low(step.overlap_ms for step in window),

@@ -11,10 +11,11 @@ class StepTimes(NamedTuple):
     wait_ms: float = 0  # for the other processes and the link
     overlap_ms: float = 0  # between the first bucket and the last
     reductions: float = 0
-    # The script would not need these two parts of the period either.
+    # The script would not need these parts of the period either.
     work_ms: float = 0  # to convert and to send the buckets
     overhead_ms: float = 0  # the rest of Starling's code, on a CPU
+    reducer_ms: float = 0  # DDP's copies into and out of the buckets, on a CPU
 
     @property
     def alone_ms(self) -> float:
-        return self.period_ms - self.wait_ms - self.work_ms - self.overhead_ms
+        return self.period_ms - self.wait_ms - self.work_ms - self.overhead_ms - self.reducer_ms

@@ -9,19 +9,19 @@ import torch.distributed as dist
 
 from starling._comm._communicator import Call
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
+from starling._ddp._buckets import Bucket, BucketCache
 from starling._ddp._quantized import BackwardPass, Messages, QuantizedAllReduce, RankPlacement
 from starling._ddp._wait_meter import WaitMeter
 from starling._method.engine._session import Session
 from starling._model._hooks import not_compiled
 
 
-class _InFlight(NamedTuple):
-    """The all-reduce of a bucket."""
+class _Sum(NamedTuple):
+    """The all-reduce of a bucket that is not quantized."""
 
     gradients: torch.Tensor
     sent: torch.Tensor
-    handle: int | None  # unless it is quantized
-    mean: "torch.futures.Future[torch.Tensor]"
+    handle: int
 
 
 class _StepTransport:
@@ -55,7 +55,8 @@ class GradientHook:
         self.processes = comm.progress.mesh.workers
         self.passes = 0  # the backward passes that it has averaged
         self._bytes_sent = 0  # apart from those of `_quantized`
-        self.means: list[torch.Tensor] = []  # DDP's buckets, as the last pass has left them
+        self.is_in_pass = False
+        self._cache = BucketCache()
         self._session = session
         self._sends_bfloat16 = False
         self._quantized: QuantizedAllReduce | None = None
@@ -66,7 +67,7 @@ class GradientHook:
         self._is_finished = False
         self.are_all_active = True  # in the last pass
         self._divisor = self.processes
-        self._in_flight: list[_InFlight] = []
+        self._sums: list[_Sum] = []  # in flight
 
     def set_bfloat16(self, sends_bfloat16: bool) -> None:
         self._sends_bfloat16 = sends_bfloat16
@@ -104,8 +105,9 @@ class GradientHook:
         self.are_all_active = not is_finished
 
     @property
-    def is_in_pass(self) -> bool:
-        return bool(self._in_flight)
+    def means(self) -> list[torch.Tensor]:
+        """DDP's buckets, as the last pass has left them."""
+        return [bucket.gradients for bucket in self._cache.buckets]
 
     def _begin_pass(self) -> None:
         if self._before_pass is not None:
@@ -117,16 +119,22 @@ class GradientHook:
             self._pass = max(BackwardPass(*row[1:]) for row in rows)
             self.are_all_active = active == self.processes
             self._divisor = active if self._of_active else self.processes
+        self.is_in_pass = True
 
     @not_compiled
     def average(self, bucket: dist.GradBucket) -> torch.futures.Future[torch.Tensor]:
         try:
             meter = self._transport.meter
             with contextlib.nullcontext() if meter is None else meter.in_hook(bucket.is_last()):
-                mean = self._send(bucket)
+                if bucket.index() == 0:
+                    self._begin_pass()
+                found = self._cache.find(bucket)
+                self._send(found)
                 if bucket.is_last():
                     self._receive()
-            return mean
+            if meter is not None and bucket.is_last() and not self._is_finished:
+                meter.time_reducer()
+            return found.mean
         except BaseException:
             with self._session.abort_on_error():  # The others must hear of it at once.
                 self.comm.abort()
@@ -134,36 +142,30 @@ class GradientHook:
                     self._quantized.release_buckets()
                 raise
 
-    def _send(self, bucket: dist.GradBucket) -> "torch.futures.Future[torch.Tensor]":
-        if bucket.index() == 0:
-            self._begin_pass()
-        gradients = bucket.buffer()
-        mean: torch.futures.Future[torch.Tensor] = torch.futures.Future()
+    def _send(self, bucket: Bucket) -> None:
+        gradients = bucket.gradients
         if self._quantized is not None and not gradients.is_sparse:
-            self._in_flight.append(_InFlight(gradients, gradients, None, mean))
             self._quantized.start(bucket, self._pass, self._divisor)
-            return mean
+            return
         gradients.mul_(1 / self._divisor)  # A division would not give DDP's bits.
         sent = gradients
         if self._sends_bfloat16 and gradients.element_size() > 2 and not gradients.is_sparse:
             sent = gradients.bfloat16()
-        self._in_flight.append(_InFlight(gradients, sent, self.comm.start_step_sum(sent), mean))
+        self._sums.append(_Sum(gradients, sent, self.comm.start_step_sum(sent)))
         if not sent.is_sparse:
             self._bytes_sent += 2 * (self.processes - 1) * sent.nbytes // self.processes
-        return mean
 
     def _receive(self) -> None:
         """On a GPU it holds up only the stream, for which the end of the backward pass waits."""
-        in_flight = self._in_flight
-        self._in_flight = []
+        sums = self._sums
+        self._sums = []
+        self.is_in_pass = False
         if self._quantized is not None:
             self._quantized.finish()
         with self._transport.waiting():
-            self.comm.wait_for_step([one.handle for one in in_flight if one.handle is not None])
-        for gradients, sent, _, mean in in_flight:
+            self.comm.wait_for_step([one.handle for one in sums])
+        for gradients, sent, _ in sums:
             if sent is not gradients:
                 gradients.copy_(sent)
-            mean.set_result(gradients)
-        self.means = [bucket.gradients for bucket in in_flight]
         self.passes += 1
         self._pass = BackwardPass(self._pass.step, self._pass.number + 1)

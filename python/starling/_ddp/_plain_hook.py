@@ -11,6 +11,7 @@ from starling._base import _torch_internals
 from starling._base._errors import ConfigError
 from starling._base.gpu import _device
 from starling._comm import _gloo_threads, _nodes
+from starling._ddp._buckets import BucketCache
 from starling._ddp._quantized import BackwardPass, Messages, QuantizedAllReduce, RankPlacement
 from starling._method.plan._stages import WIDTHS
 from starling._model._hooks import not_compiled
@@ -58,24 +59,19 @@ class _PlainHook:
         self._group = group
         self._all_reduce = all_reduce
         self._passes = 0
-        self._in_flight: list[tuple[torch.Tensor, torch.futures.Future[torch.Tensor]]] = []
+        self._cache = BucketCache()
 
     @not_compiled
     def average(self, bucket: dist.GradBucket) -> torch.futures.Future[torch.Tensor]:
-        gradients = bucket.buffer()
-        mean: torch.futures.Future[torch.Tensor] = torch.futures.Future()
-        if gradients.is_sparse:
-            dist.all_reduce(gradients.div_(self._group.size()), group=self._group)
+        found = self._cache.find(bucket)
+        if found.gradients.is_sparse:
+            dist.all_reduce(found.gradients.div_(self._group.size()), group=self._group)
         else:
-            self._all_reduce.start(bucket, BackwardPass(self._passes, 0), self._group.size())
-        self._in_flight.append((gradients, mean))
+            self._all_reduce.start(found, BackwardPass(self._passes, 0), self._group.size())
         if bucket.is_last():
             self._all_reduce.finish()
-            for values, future in self._in_flight:
-                future.set_result(values)
-            self._in_flight = []
             self._passes += 1
-        return mean
+        return found.mean
 
 
 def _gather(value: _T, group: "dist.ProcessGroup", device: torch.device) -> list[_T]:

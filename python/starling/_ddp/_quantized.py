@@ -3,10 +3,10 @@
 from typing import NamedTuple, Protocol
 
 import torch
-import torch.distributed as dist
 
 from starling import _engine
 from starling._base.gpu import _device
+from starling._ddp._buckets import Bucket
 
 Messages = list[tuple[int, _device.Buffer]]  # each with the rank at its other end
 
@@ -58,17 +58,13 @@ class QuantizedAllReduce:
     def bytes_sent(self) -> int:
         return self._engine.bytes_sent()
 
-    def start(self, bucket: dist.GradBucket, of_pass: BackwardPass, divisor: int) -> None:
+    def start(self, bucket: Bucket, of_pass: BackwardPass, divisor: int) -> None:
         """`finish` puts the mean into the bucket."""
-        gradients = bucket.buffer()
-        sizes = [parameter.numel() for parameter in bucket.parameters()]
-        if sum(sizes) != len(gradients):  # It has both parts of complex numbers.
-            sizes = [2 * size for size in sizes]
-        buffer = _device.buffer_of(gradients)
+        buffer = _device.buffer_of(bucket.gradients)
         index = len(self._in_flight)
-        self._in_flight.append((gradients, buffer[0]))
+        self._in_flight.append((bucket.gradients, buffer[0]))
         _unfinished.add(self)
-        self._engine.begin(*of_pass, 1 / divisor, index, sizes, buffer)
+        self._engine.begin(*of_pass, 1 / divisor, index, bucket.sizes, buffer)
 
     def finish(self) -> None:
         self._engine.finish()

@@ -8,9 +8,11 @@ from typing import NamedTuple
 
 import torch
 
+from starling._base import _torch_internals
 from starling._base._step_times import StepTimes
 from starling._base.gpu import _instants
 from starling._base.gpu._instants import Instant, elapsed_ms
+from starling._model._hooks import not_compiled
 from starling._model._script_time import ScriptTime, ScriptTimeReader, script_clock
 
 
@@ -32,6 +34,7 @@ class _Spans:
     in_hook: list[_Span] = dataclasses.field(default_factory=list)
     waits: list[_Span] = dataclasses.field(default_factory=list)  # They lie inside those.
     overlaps: list[_Span] = dataclasses.field(default_factory=list)  # one for each backward pass
+    copies_out: list[_Span] = dataclasses.field(default_factory=list)  # of DDP's buckets, on a CPU
 
 
 class _Step(NamedTuple):
@@ -52,6 +55,7 @@ class WaitMeter:
         self._last_end: Instant | None = None
         self._spans = _Spans()
         self._first_bucket: Instant | None = None
+        self._copies_begin: Instant | None = None
         self._steps: collections.deque[_Step] = collections.deque()
         self._is_on_cpu = device.type == "cpu"
         self._script_time = ScriptTimeReader(device)
@@ -83,6 +87,23 @@ class WaitMeter:
             if is_last:
                 self._spans.overlaps.append(_Span(first_bucket, begin))
 
+    def time_reducer(self) -> None:
+        """Follows the last bucket's hook, after which DDP queues its copies out of the buckets."""
+        if self._is_on_cpu and self._last_end is not None:
+            _torch_internals.after_backward(self._before_copies)
+
+    @not_compiled
+    def _before_copies(self) -> None:
+        if self._copies_begin is None:  # One span encloses the copies of several wrappers.
+            self._copies_begin = self._now()
+            _torch_internals.after_backward(self._after_copies)
+
+    @not_compiled
+    def _after_copies(self) -> None:
+        assert self._copies_begin is not None
+        self._spans.copies_out.append(_Span(self._copies_begin, self._now()))
+        self._copies_begin = None
+
     @contextlib.contextmanager
     def waiting(self) -> Iterator[None]:
         begin = self._now()
@@ -98,6 +119,11 @@ class WaitMeter:
             self._steps.append(_Step(self._count, _Span(self._last_end, end), self._spans, script))
         self._last_end = end
         self._spans = _Spans()
+
+    def begin_step(self) -> None:
+        """Leaves the time since `end_step` out of the next step."""
+        self._last_end = self._now()
+        self._script_time.take()
 
     def take_oldest(self) -> StepTimes:
         if not self._steps or not _instants.has_passed(self._steps[0].period.end):
@@ -118,4 +144,6 @@ class WaitMeter:
             reductions=len(spans.overlaps),
             work_ms=work_ms,
             overhead_ms=lost_ms - work_ms,
+            # The copies into the buckets cannot be timed, and take about as long as those out.
+            reducer_ms=2 * _total_ms(spans.copies_out),
         )

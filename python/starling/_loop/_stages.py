@@ -252,6 +252,8 @@ class Stages:
         if self._steps_per_sample > 1:
             self._meter.pause()
             self._time_hooks(False)
+        else:  # Choosing takes milliseconds, which would make all gains seem smaller.
+            self._meter.begin_step()
 
     def _gather_times(self) -> list[StepTimes]:
         """Returns each process's times. They travel between the hosts, past the GPUs."""
