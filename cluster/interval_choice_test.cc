@@ -133,7 +133,8 @@ TEST(IntervalChoice, GivesUpTimeWhereALongerIntervalWouldLoseMore) {
 TEST(StepSpeedup, FallsWithLongerIntervalsLaterMeansAndShorterRuns) {
   EXPECT_EQ(StepSpeedup(1, 32, 2, 0), 1);
   EXPECT_LE(StepSpeedup(2, 1, 1, 1'000'000), StepSpeedupOfAllReduce(2));
-  for (int64_t interval = 1; interval < 500; ++interval) {
+  EXPECT_EQ(StepSpeedup(2, 1, 1, 0), StepSpeedup(2, 2, 1, 0));
+  for (int64_t interval = 2; interval < 500; ++interval) {
     EXPECT_LT(StepSpeedup(2, interval + 1, 1, 0), StepSpeedup(2, interval, 1, 0));
   }
   EXPECT_LT(StepSpeedup(2, 32, 32, 0), StepSpeedup(2, 32, 2, 0));
@@ -188,7 +189,7 @@ TEST(StepSpeedup, LevelsOffWithManyWorkersAndStillFollowsLatenessAndTheRunsLengt
   EXPECT_LT(StepSpeedup(256, 2, 1, 0), 2 * StepSpeedup(16, 2, 1, 0));
   EXPECT_LT(StepSpeedup(16, 8, 8, 0), StepSpeedup(16, 8, 1, 0));
   EXPECT_EQ(StepSpeedup(16, 32, 2, 4096), StepSpeedup(16, 8, 1, 1024));
-  for (int64_t interval = 1; interval < kLongestInterval; ++interval) {
+  for (int64_t interval = 2; interval < kLongestInterval; ++interval) {
     EXPECT_LT(StepSpeedup(16, interval + 1, 1, 0), StepSpeedup(16, interval, 1, 0));
   }
 }

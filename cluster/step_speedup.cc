@@ -75,8 +75,10 @@ double EffectiveInterval(int64_t interval, int64_t delay, int64_t run_steps) {
   const int64_t usual_delay = (interval + kTurnsOfMeasuredRuns - 1) / kTurnsOfMeasuredRuns;
   const auto lateness = static_cast<double>(std::max<int64_t>(delay - usual_delay, 0));
   const double steps = run_steps > 0 ? static_cast<double>(run_steps) : kTableSteps;
-  const double effective_interval = (static_cast<double>(interval) + kCostOfLateness * lateness) *
-                                    kTableSteps / std::min(steps, kLongestMeasuredRun);
+  // An interval of 1 is worth no more than one of 2, whose mean is just as late.
+  const double effective_interval =
+      (std::max(static_cast<double>(interval), 2.0) + kCostOfLateness * lateness) * kTableSteps /
+      std::min(steps, kLongestMeasuredRun);
   return std::max(effective_interval, kSpeedupTable[0].interval);
 }
 
