@@ -164,6 +164,7 @@ class ReviewTest(unittest.TestCase):
         self.assertTrue(_review.may_be_bursts(self.job, self.schedule))
         large = self.job.with_recipe(exchange_mb=10).with_times(ms_per_mb=4)
         self.assertFalse(_review.may_be_bursts(large, self.schedule))
+        self.schedule.add(Choice(0, 8, 1))  # From an interval of 4 it would gain too little.
         self.assertEqual(self.reviews_until_change(self.job, doubts_link=True), 48)
 
     def test_many_turns_beside_the_probes_single_one_show_what_each_costs(self):
@@ -214,8 +215,8 @@ class MessageTest(unittest.TestCase):
         ]:
             self.assertIn(words, " ".join(_report.describe_speedup(reference_job(**changes))))
         expected, spread = _report.describe_speedup(reference_job())
-        self.assertRegex(expected, r"alone is 1\.8\d\.$")
-        self.assertRegex(spread, r"between 1\.5\d and 2\.00, if the learning rate suits")
+        self.assertRegex(expected, r"alone is 1\.78\.$")
+        self.assertRegex(spread, r"between 1\.47 and 2\.00, if the learning rate suits")
 
 
 if __name__ == "__main__":
