@@ -92,7 +92,8 @@ class LinkTest(unittest.TestCase):
         job = Job(0.5, group="process")
         job.train(20)
         step_time = job.train(60)
-        self.assertEqual(job.intervals()[-1], 1)
+        self.assertEqual(job.model.history["choice"][-1]["delay"], 1)
+        self.assertEqual(job.intervals()[-1], 2)
         self.assertLess(step_time, 1.003)  # A turn's launches in an empty queue would add 0.06.
 
     def test_it_trains_where_kernels_queue_behind_the_exchange(self):
@@ -125,7 +126,7 @@ class SynchronizingScriptTest(unittest.TestCase):
         job = Job(0.7, group="process")
         job.train(12)
         with told("torch.cuda.synchronize()"):
-            job.train(90, after_update=synchronize if dist.get_rank() else lambda _: None)
+            job.train(150, after_update=synchronize if dist.get_rank() else lambda _: None)
         self.assertGreater(job.intervals()[-1], 3)
         job.train(150)
         self.assertLessEqual(job.intervals()[-1], 2)
@@ -135,7 +136,7 @@ class SynchronizingScriptTest(unittest.TestCase):
             job = Job(0.5, group="process")
             with told(None):
                 job.train(60, **habit)
-            self.assertEqual(job.intervals()[-1], 1)
+            self.assertEqual(job.intervals()[-1], 2)
 
         for habit in (
             {"before_update": synchronize},
