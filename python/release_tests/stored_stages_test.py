@@ -4,6 +4,7 @@ import functools
 import os
 import sys
 import unittest
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +18,7 @@ sys.path.insert(0, str(Path(__file__).absolute().parents[2] / "tests/releases/st
 from script_archives import assert_as_stored, assert_near, each
 
 SLOW_LINK = "methods/slow_link"
+QUANTIZED = "methods/quantized_allreduce"
 # What the changelog tells a script that has left its optimizer to the recipe.
 UPGRADES = {"of_recipe": {"optimizer.name": "accum_adam", "optimizer.config.lr": 0.012}}
 
@@ -57,17 +59,36 @@ def check_cases(folder: Path, cases: Any) -> None:
         assert_as_stored({name: found}, {name: comparable(stored, case)}, folder)
 
 
+def check_quantized_cases(folder: Path, cases: Any) -> None:
+    """A replay takes the compressor that has run, and a resume today's."""
+    ends = torch.load(folder / f"ends.{dist.get_rank()}.pt")
+    for name, case in cases.by_name.items():
+        found = cases.resume(folder, name)
+        wanted = ends["resumed"][name]
+        loaded = ({name: one["at_checkpoint"]} for one in (found, wanted))
+        torch.testing.assert_close(*loaded, rtol=0, atol=0)
+        if QUANTIZED in (case.method, *case.recipes):
+            assert found["trained"] == wanted["trained"] and found["average"].isfinite().all()
+        else:
+            assert_as_stored({name: found}, {name: wanted}, folder)
+    for name, stored in ends["replayed"].items():
+        assert_as_stored({name: cases.replay(folder, name)}, {name: stored}, folder)
+
+
 class StoredStagesTest(unittest.TestCase):
-    def check(self, part: str) -> None:
+    def check(self, part: str, check: Callable[[Path, Any], None] = check_cases) -> None:
         for folder, script in each(part):
             cases = script.CASES
-            workers.run(cases.processes, functools.partial(check_cases, folder, cases))
+            workers.run(cases.processes, functools.partial(check, folder, cases))
 
     def test_each_stage_of_auto_loads_resumes_and_replays(self) -> None:
         self.check("auto_stages")
 
     def test_gossip_with_accum_adam_loads_and_resumes(self) -> None:
         self.check("gossip")
+
+    def test_quantized_all_reduce_accum_adamw_and_shards_load_resume_and_replay(self) -> None:
+        self.check("quantized", check_quantized_cases)
 
 
 if __name__ == "__main__":

@@ -36,8 +36,8 @@ using ::testing::IsEmpty;
 using Fields = std::map<std::string, std::string>;
 
 constexpr std::pair<int, const char*> kReleases[] = {
-    {1, "4f9cbba"},  {2, "09275f9"},  {3, "0f58983e"}, {4, "36e5f7e9"},
-    {4, "d77703c9"}, {4, "49ad9885"}, {5, "8211d3ee"}, {6, "53c977d4"}};
+    {1, "4f9cbba"},  {2, "09275f9"},  {3, "0f58983e"}, {4, "36e5f7e9"}, {4, "d77703c9"},
+    {4, "49ad9885"}, {5, "8211d3ee"}, {6, "53c977d4"}, {7, "36e30b42"}};
 
 Fields FieldsOf(const std::string& release) {
   const std::string text = ReadFile("tests/releases/stored/" + release + ".fields.txt").value();

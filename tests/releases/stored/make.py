@@ -82,6 +82,7 @@ conditions { sampled_workers: 3 message_loss: 0.1 byzantine_workers: 1 attack: N
 """
 SAMPLED = "mixing { every_steps: 3 } conditions { sampled_workers: 2 }\n"
 ONE_BIT = 'mixing { every_steps: 2 compressor { name: "one_bit" } }\n'
+HADAMARD = 'mixing { compressor { name: "hadamard" config { bits: 2 } } memory: 0 }\n'
 PACKAGE = 'algorithm { name: "python" config { file: "lab/method.py" make: "Halved()" } }\n'
 FEDERATED = """model { name: "python" config { file: "normalized.py" net: "net()" } }
 dataset { name: "python" config { file: "net.py" train: "points(80, 0)" test: "points(16, 80)" } }
@@ -176,6 +177,11 @@ RUNS_OF = {
         "local_sgd": BOWL + TRAIL + algorithm("local_sgd") + "mixing { every_steps: 3 }",
         "fragments": BOWL + TRAIL + SLOW_LINK.replace("16 ", "16 revision: 2 ", 1) + ADAMW,
     },
+    "36e30b42": {
+        "local_sgd": BOWL + TRAIL + algorithm("local_sgd") + "mixing { every_steps: 3 }",
+        "fragments": BOWL + TRAIL + SLOW_LINK + ADAMW,
+        "hadamard": BOWL + TRAIL + algorithm("allreduce") + HADAMARD,
+    },
 }
 # A release that keeps the format of the one before it need not repeat all common runs.
 UNCHANGED = {"allreduce", "leave", "osgp", "stale", "tracking"}
@@ -184,6 +190,7 @@ LEFT_OUT = {
     "49ad9885": UNCHANGED | {"arms", "gossip"},
     "8211d3ee": UNCHANGED | {"arms", "lost_worker"},
     "53c977d4": UNCHANGED | {"arms", "lost_worker"},
+    "36e30b42": UNCHANGED | {"arms", "lost_worker"},
 }
 ARMS = (
     BOWL
@@ -221,8 +228,16 @@ RECIPE_RUNS_OF = {
             "--set=workers_per_node=2",
         ],
     },
+    "36e30b42": {
+        "slow_link": ["--config=methods/slow_link", *SMALL],
+        "quantized_allreduce": [
+            "--config=methods/quantized_allreduce",
+            *(flag for flag in SMALL if "every_steps" not in flag),
+        ],
+    },
 }
 SLOW_LINK_ARM = """arm { name: "slow_link" base_file: "methods/slow_link" }\n"""
+QUANTIZED_ARM = """arm { name: "quantized" base_file: "methods/quantized_allreduce" }\n"""
 IID = 'partition { name: "iid" }\n'
 RATES = 'axis { path: "optimizer.config.lr" values: ["0.01", "0.03"] }'
 SWEEPS = {"grid": f"base {{ {BOWL}{RING}{train()} }} {RATES} seeds: 2"}
@@ -266,6 +281,9 @@ SWEEPS_OF = {
         "slow_link": f"base {{ {BOWL}{IID}{train()} }} {SLOW_LINK_ARM}{RATES}",
         "half_slow_link": f"base {{ {PACED}{IID}{train(steps=40)} }} {SLOW_LINK_ARM}seeds: 3",
     },
+    "36e30b42": {
+        "half_quantized": f"base {{ {PACED}{IID}{train(steps=40)} }} {QUANTIZED_ARM}seeds: 3",
+    },
 }
 HALF = f"base {{ {PACED}{RING}{train(steps=40)} }} seeds: 3"
 LOST = (
@@ -284,6 +302,7 @@ MODULES_OF = {
     "auto_nodes": ["auto_one_job", *AUTO_JOB],
     "auto_stages": ["auto_one_job", *AUTO_JOB],
     "gossip": ["auto_one_job", *AUTO_JOB],
+    "quantized": ["auto_one_job", *AUTO_JOB],
     "auto_labs": AUTO_JOB,
     "auto_frameworks": ["auto_task", "fsdp2"],
     "auto_fsdp2": ["auto_frameworks", "auto_task", "fsdp2"],

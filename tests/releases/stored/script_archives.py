@@ -27,11 +27,12 @@ RELEASES = {
     "auto_saves": ["8211d3ee"],
     "auto_distributed": ["8211d3ee"],
     "auto_nodes": ["8211d3ee"],
-    "auto_labs": ["8211d3ee", "53c977d4"],
+    "auto_labs": ["8211d3ee", "53c977d4", "36e30b42"],
     "auto_frameworks": ["8211d3ee"],
     "auto_fsdp2": ["8211d3ee"],
     "auto_stages": ["53c977d4"],
     "gossip": ["53c977d4"],
+    "quantized": ["36e30b42"],
 }
 
 

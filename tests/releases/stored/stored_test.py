@@ -22,13 +22,14 @@ RELEASES = {
     "49ad9885": 4,
     "8211d3ee": 5,
     "53c977d4": 6,
+    "36e30b42": 7,
 }
 CPU = "--cpu=avx2"
 # These need LibTorch, as do recipes. The others take the binary that starts faster.
 WITH_TORCH = set(
     """attributes federated groups images labels_from_1 micro_batches package python table stages
     recipe recipes slow_link slow_link_adamw half_slow_link slow_link_v1
-    gossip_accum_adam""".split()
+    gossip_accum_adam quantized_allreduce half_quantized""".split()
 )
 # Runs whose results a later format has corrected, and words of the correction.
 CORRECTED = {
