@@ -11,29 +11,51 @@
 
 namespace starling {
 
-// Encodes and decodes many tensors in one call. `tensors` are ranges of the values. Each begins a
-// new block, and their blocks follow each other in a message. F16 and BF16 are encoded as F32.
+// A tensor among a buffer's elements, as a row-major matrix (block_layout.h).
+struct FlatMatrix {
+  int64_t offset = 0;
+  int64_t rows = 0;
+  int64_t columns = 0;
+
+  int64_t count() const { return rows * columns; }
+};
+
+// Consecutive blocks of one tensor.
+struct BlockRun {
+  FlatMatrix tensor;
+  Range blocks;
+  Range elements;  // of the buffer, as from ElementsOf
+  Range bytes;     // of the message
+};
+
+// Encodes and decodes many tensors in one call. The runs' bytes follow each other, from the start
+// of a message. F16 and BF16 are encoded as F32.
 //
 // It is also the second base class of such a compressor's CompressorKernels.
 class BlockCodec {
  public:
   virtual ~BlockCodec() = default;
 
-  virtual void EncodeBlocks(absl::Span<const Range> tensors, Buffer values, uint64_t shared,
+  virtual void EncodeBlocks(absl::Span<const BlockRun> runs, Buffer values, uint64_t shared,
                             Buffer message) const = 0;
 
-  // Replaces the tensors of `out` by sum_j weight_j C(v_j). Returns false for a damaged message, as
-  // far as the host can see that.
-  virtual bool DecodeBlocks(absl::Span<const Range> tensors, absl::Span<const Source> messages,
-                            uint64_t shared, Buffer out) const = 0;
+  // Adds sum_j weight_j C(v_j) to the runs' entries of `out`, or else replaces them. Returns false
+  // for a damaged message, as far as the host can see that.
+  virtual bool DecodeBlocks(absl::Span<const BlockRun> runs, absl::Span<const Source> messages,
+                            uint64_t shared, bool adds, Buffer out) const = 0;
 };
 
 // A second base class of a Compressor that needs no error feedback. A block's bytes depend only on
-// its values and on the shared stream, and a tensor's last block is filled up with zeros.
+// its values and on the shared stream. Blocks may differ in size.
 class BlockwiseCompressor : public BlockCodec {
  public:
-  virtual int64_t block() const = 0;
-  virtual int64_t BlockBytes(DType type) const = 0;
+  virtual int64_t CountBlocks(const FlatMatrix& tensor) const = 0;
+
+  // `block` may be the number of blocks.
+  virtual int64_t BytesBefore(const FlatMatrix& tensor, int64_t block, DType type) const = 0;
+
+  // Returns the shortest range of the buffer that holds some blocks. It may hold parts of others.
+  virtual Range ElementsOf(const FlatMatrix& tensor, const Range& blocks) const = 0;
 };
 
 }  // namespace starling

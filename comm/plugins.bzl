@@ -15,5 +15,6 @@ COMPRESSOR_PLUGINS = [
     "//comm/compressors/quantize",
     "//comm/compressors/random_k",
     "//comm/compressors/sign",
+    "//comm/compressors/tiled_hadamard",
     "//comm/compressors/top_k",
 ]

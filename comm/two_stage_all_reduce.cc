@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "comm/block_layout.h"
 #include "core/device/arena.h"
 #include "core/ops/ops.h"
 #include "core/random/random.h"
@@ -13,29 +14,10 @@
 namespace starling {
 namespace {
 
-// Returns the parts of `tensors` that lie in `blocks`. Neighbours are joined where no block ends
-// early, which saves the codec calls and launches.
-std::vector<Range> TensorsInBlocks(absl::Span<const Range> tensors, int64_t block,
-                                   const Range& blocks) {
-  std::vector<Range> parts;
-  int64_t first = 0;  // the tensor's first block
-  for (const Range& tensor : tensors) {
-    const int64_t begin = std::max<int64_t>(blocks.offset - first, 0) * block;
-    const int64_t end = std::min(tensor.count, (blocks.offset + blocks.count - first) * block);
-    first += (tensor.count + block - 1) / block;
-    if (begin >= end) continue;
-    const bool joins = !parts.empty() && parts.back().count % block == 0 &&
-                       parts.back().offset + parts.back().count == tensor.offset;
-    if (!joins) parts.push_back({tensor.offset + begin, 0});
-    parts.back().count += end - begin;
-  }
-  return parts;
-}
-
-Range SpanOfTensors(absl::Span<const Range> tensors) {
-  if (tensors.empty()) return {};
-  const int64_t begin = tensors.front().offset;
-  return {begin, tensors.back().offset + tensors.back().count - begin};
+Range SpanOfElements(absl::Span<const BlockRun> runs) {
+  if (runs.empty()) return {};
+  const int64_t begin = runs.front().elements.offset;
+  return {begin, runs.back().elements.offset + runs.back().elements.count - begin};
 }
 
 }  // namespace
@@ -58,16 +40,15 @@ NodeRanks GroupByNode(absl::Span<const int> ranks, absl::Span<const int> node_of
 
 struct TwoStageAllReduce::Bucket {
   int index = 0;
-  std::vector<Range> tensors;
+  std::vector<FlatMatrix> tensors;
   TwoStagePlan plan;
 
-  // The tensors in the plan's ranges of blocks.
-  std::vector<Range> of_share;
-  std::vector<std::vector<Range>> of_owned;
-  std::vector<Range> of_result;
-  std::vector<Range> share_elements;  // for each of plan.shares
+  // The blocks in the plan's ranges of bytes.
+  std::vector<BlockRun> of_share;
+  std::vector<std::vector<BlockRun>> of_owned;
+  std::vector<BlockRun> of_result;
+  std::vector<Range> share_elements;  // for each of plan.shares; neighbours may overlap
 
-  int64_t block_bytes = 0;
   Arena slots;
 
   Buffer values;
@@ -75,13 +56,11 @@ struct TwoStageAllReduce::Bucket {
   std::unique_ptr<Work> work;  // of that phase, unless this worker has no part in it
 
   Buffer Elements(const Range& range) const { return values.Slice(range.offset, range.count); }
-  Buffer Slots(int64_t first, int64_t count) const {
-    return slots.buffer().Slice(first * block_bytes, count * block_bytes);
-  }
+  Buffer Slots(int64_t first, int64_t count) const { return slots.buffer().Slice(first, count); }
 
-  bool IsPlannedFor(absl::Span<const Range> others, const Buffer& buffer) const {
-    const auto equal = [](const Range& a, const Range& b) {
-      return a.offset == b.offset && a.count == b.count;
+  bool IsPlannedFor(absl::Span<const FlatMatrix> others, const Buffer& buffer) const {
+    const auto equal = [](const FlatMatrix& a, const FlatMatrix& b) {
+      return a.offset == b.offset && a.rows == b.rows && a.columns == b.columns;
     };
     return buffer.type == values.type && absl::c_equal(tensors, others, equal);
   }
@@ -99,33 +78,30 @@ TwoStageAllReduce::TwoStageAllReduce(Communicator* comm, NodeRanks nodes, const 
 
 TwoStageAllReduce::~TwoStageAllReduce() = default;
 
-absl::Status TwoStageAllReduce::Plan(int index, absl::Span<const Range> tensors, Buffer values) {
+absl::Status TwoStageAllReduce::Plan(int index, absl::Span<const FlatMatrix> tensors,
+                                     Buffer values) {
   buckets_.resize(index);  // The later ones will differ too.
   if (index == 0) {
     for (Arena& arena : received_shares_) arena = Arena();
   }
   auto bucket = std::make_unique<Bucket>();
-  const int64_t block = options_.compressor->block();
-  int64_t blocks = 0;
-  for (const Range& tensor : tensors) blocks += (tensor.count + block - 1) / block;
+  const BlockLayout layout(options_.compressor, tensors, values.type);
   bucket->index = index;
   bucket->tensors.assign(tensors.begin(), tensors.end());
-  bucket->plan = PlanTwoStages(nodes_, comm_->rank(), blocks);
+  bucket->plan = PlanTwoStages(nodes_, comm_->rank(), layout);
   const TwoStagePlan& plan = bucket->plan;
-  bucket->of_share = TensorsInBlocks(tensors, block, plan.share);
-  bucket->of_result = TensorsInBlocks(tensors, block, plan.result.blocks);
+  bucket->of_share = layout.RunsIn(plan.share);
+  bucket->of_result = layout.RunsIn(plan.result.bytes);
   for (const TwoStagePlan::Sum& sum : plan.owned) {
-    bucket->of_owned.push_back(TensorsInBlocks(tensors, block, sum.blocks));
+    bucket->of_owned.push_back(layout.RunsIn(sum.bytes));
   }
   for (const TwoStagePlan::Transfer& share : plan.shares) {
-    bucket->share_elements.push_back(SpanOfTensors(TensorsInBlocks(tensors, block, share.blocks)));
+    bucket->share_elements.push_back(SpanOfElements(layout.RunsIn(share.bytes)));
   }
-  bucket->block_bytes = options_.compressor->BlockBytes(values.type);
-  ASSIGN_OR_RETURN(bucket->slots,
-                   MakeArena(plan.slots * bucket->block_bytes, DType::kByte, values.place));
+  ASSIGN_OR_RETURN(bucket->slots, MakeArena(plan.slots, DType::kByte, values.place));
   const auto others = static_cast<int64_t>(plan.shares.size()) - 1;
   const int64_t received_bytes =
-      others * SpanOfTensors(bucket->of_share).count * SizeOf(values.type);
+      others * SpanOfElements(bucket->of_share).count * SizeOf(values.type);
   if (Arena& received = received_shares_[index % 2]; received.count() < received_bytes) {
     ASSIGN_OR_RETURN(received, MakeArena(received_bytes, DType::kByte, values.place));
   }
@@ -169,7 +145,7 @@ absl::Status TwoStageAllReduce::PostSlots(Bucket* bucket, Phase phase,
 
 // Returns where the share of the node's worker number `member` lies once it has arrived.
 Buffer TwoStageAllReduce::ShareFrom(const Bucket& bucket, size_t member) const {
-  const Buffer own = bucket.Elements(SpanOfTensors(bucket.of_share));
+  const Buffer own = bucket.Elements(SpanOfElements(bucket.of_share));
   const int peer = bucket.plan.shares[member].peer;
   if (peer == comm_->rank()) return own;
   const auto place = static_cast<int64_t>(peer < comm_->rank() ? member : member - 1);
@@ -196,7 +172,7 @@ void TwoStageAllReduce::EndNodeMean(Bucket* bucket) {
   for (size_t member = 0; member < members; ++member) {
     sources_.push_back({1.0 / static_cast<double>(members), ShareFrom(*bucket, member)});
   }
-  ops::WeightedSum(sources_, bucket->Elements(SpanOfTensors(bucket->of_share)));
+  ops::WeightedSum(sources_, bucket->Elements(SpanOfElements(bucket->of_share)));
 }
 
 const BlockCodec* TwoStageAllReduce::CodecFor(const Bucket& bucket) const {
@@ -210,18 +186,20 @@ uint64_t TwoStageAllReduce::SignStream(Phase stage) const {
 }
 
 absl::Status TwoStageAllReduce::Decode(Bucket* bucket, const TwoStagePlan::Sum& sum,
-                                       absl::Span<const Range> tensors) {
+                                       absl::Span<const BlockRun> runs) {
   const BlockCodec* const codec = CodecFor(*bucket);
-  if (codec == nullptr || tensors.empty()) return absl::OkStatus();
+  if (codec == nullptr || runs.empty()) return absl::OkStatus();
   const bool is_of_nodes = sum.messages.size() > 1;
   sources_.clear();
   for (size_t node = 0; node < sum.messages.size(); ++node) {
     const double weight =
         is_of_nodes ? round_.weight * static_cast<double>(nodes_[node].size()) : 1;
-    sources_.push_back({weight, bucket->Slots(sum.messages[node], sum.blocks.count)});
+    sources_.push_back({weight, bucket->Slots(sum.messages[node], sum.bytes.count)});
   }
   const uint64_t signs = SignStream(is_of_nodes ? kFirstStage : kSecondStage);
-  if (codec->DecodeBlocks(tensors, sources_, signs, bucket->values)) return absl::OkStatus();
+  if (codec->DecodeBlocks(runs, sources_, signs, /*adds=*/false, bucket->values)) {
+    return absl::OkStatus();
+  }
   return absl::DataLossError("a message of the quantized all-reduce was damaged on its way");
 }
 
@@ -240,7 +218,7 @@ absl::Status TwoStageAllReduce::BeginSecondStage(Bucket* bucket) {
     const TwoStagePlan::Sum& sum = bucket->plan.owned[i];
     RETURN_IF_ERROR(Decode(bucket, sum, bucket->of_owned[i]));
     codec->EncodeBlocks(bucket->of_owned[i], bucket->values, SignStream(kSecondStage),
-                        bucket->Slots(sum.blocks.offset, sum.blocks.count));
+                        bucket->Slots(sum.bytes.offset, sum.bytes.count));
   }
   return PostSlots(bucket, kSecondStage, bucket->plan.second_stage);
 }
@@ -265,7 +243,7 @@ absl::Status TwoStageAllReduce::MoveOn() {
 }
 
 absl::Status TwoStageAllReduce::Begin(const Round& round, int index,
-                                      absl::Span<const Range> tensors, Buffer values) {
+                                      absl::Span<const FlatMatrix> tensors, Buffer values) {
   if (nodes_.size() == 1) return absl::OkStatus();
   const auto planned = static_cast<int>(buckets_.size());
   if (index > planned || (!in_flight_.empty() && index != in_flight_.back()->index + 1)) {
@@ -300,6 +278,15 @@ absl::Status TwoStageAllReduce::Finish() {
   }
   in_flight_.clear();
   return absl::OkStatus();
+}
+
+absl::Status TwoStageAllReduce::RepeatSum(int index, Buffer out) {
+  if (!in_flight_.empty() || index >= static_cast<int>(buckets_.size())) {
+    return absl::FailedPreconditionError("that bucket has no finished sum");
+  }
+  Bucket* const bucket = buckets_[index].get();
+  bucket->values = out;
+  return Decode(bucket, bucket->plan.result, bucket->of_result);
 }
 
 }  // namespace starling

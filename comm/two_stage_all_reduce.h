@@ -59,16 +59,20 @@ class TwoStageAllReduce {
 
   // Starts to replace the `tensors` of `values` by their weighted sum. The `index` of a bucket
   // counts from 0 in each round. A bucket is planned anew if its tensors have changed.
-  absl::Status Begin(const Round& round, int index, absl::Span<const Range> tensors, Buffer values);
+  absl::Status Begin(const Round& round, int index, absl::Span<const FlatMatrix> tensors,
+                     Buffer values);
 
   // Waits until all buckets that have begun have their sums.
   absl::Status Finish();
+
+  // Writes a bucket's sum of the finished round once more, into a buffer like its values.
+  absl::Status RepeatSum(int index, Buffer out);
 
  private:
   enum Phase { kNodeMean, kFirstStage, kSecondStage, kInsideNode, kPhases };
   struct Bucket;
 
-  absl::Status Plan(int index, absl::Span<const Range> tensors, Buffer values);
+  absl::Status Plan(int index, absl::Span<const FlatMatrix> tensors, Buffer values);
   absl::Status Post(Bucket* bucket, Phase phase);
   absl::Status PostSlots(Bucket* bucket, Phase phase, const TwoStagePlan::Exchange& exchange);
 
@@ -81,7 +85,7 @@ class TwoStageAllReduce {
   absl::Status MoveOn();
 
   absl::Status Decode(Bucket* bucket, const TwoStagePlan::Sum& sum,
-                      absl::Span<const Range> tensors);
+                      absl::Span<const BlockRun> runs);
   const BlockCodec* CodecFor(const Bucket& bucket) const;
   uint64_t SignStream(Phase stage) const;
 

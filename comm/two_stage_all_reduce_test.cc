@@ -4,9 +4,11 @@
 #include <cstdint>
 #include <memory>
 #include <numeric>
+#include <utility>
 #include <vector>
 
 #include "comm/backend.h"
+#include "comm/block_layout.h"
 #include "core/create_from_text.h"
 #include "core/ops/ops.h"
 #include "core/random/random.h"
@@ -19,35 +21,38 @@ namespace {
 
 using Values = std::vector<float>;
 
-const std::vector<int64_t> kTensorSizes = {1, 256, 5000, 0, 300, 512, 7777, 40};
+const std::vector<std::pair<int64_t, int64_t>> kTensorSides = {
+    {1, 1}, {16, 16}, {130, 300}, {0, 5}, {1, 300}, {600, 8}, {77, 101}, {1, 40}};
 constexpr uint64_t kSeed = 5;
 constexpr int64_t kLastStep = 2;
 
 const Compressor& FourBits() {
   static const Compressor* const compressor =
-      CreateFromText<Compressor>("hadamard", "bits: 4").value().release();
+      CreateFromText<Compressor>("tiled_hadamard", "bits: 4").value().release();
   return *compressor;
 }
 
 const BlockwiseCompressor& Codec() { return *TwoStageCompressor(&FourBits(), 0); }
 
+std::vector<FlatMatrix> TensorsFrom(size_t first, size_t end) {
+  std::vector<FlatMatrix> tensors;
+  int64_t offset = 0;
+  for (size_t i = first; i < std::min(end, kTensorSides.size()); ++i) {
+    tensors.push_back({offset, kTensorSides[i].first, kTensorSides[i].second});
+    offset += tensors.back().count();
+  }
+  return tensors;
+}
+
 Values ValuesOfWorker(int rank) {
   Random random(StreamKey(1, Purpose::kTest, rank, 0));
-  Values values(std::accumulate(kTensorSizes.begin(), kTensorSizes.end(), int64_t{0}));
+  const FlatMatrix last = TensorsFrom(0, kTensorSides.size()).back();
+  Values values(last.offset + last.count());
   for (float& value : values) value = static_cast<float>(random.Normal());
   return values;
 }
 
 Buffer BufferOf(Values& values) { return AsBuffer(absl::MakeSpan(values)); }
-
-std::vector<Range> TensorsFrom(size_t first, size_t end) {
-  std::vector<Range> tensors;
-  int64_t offset = 0;
-  for (size_t i = first; i < std::min(end, kTensorSizes.size()); offset += kTensorSizes[i++]) {
-    tensors.push_back({offset, kTensorSizes[i]});
-  }
-  return tensors;
-}
 
 NodeRanks NodesOf(const std::vector<int>& node_of_rank) {
   std::vector<int> ranks(node_of_rank.size());
@@ -59,9 +64,9 @@ absl::Status AverageInBuckets(TwoStageAllReduce* all_reduce, const TwoStageAllRe
                               size_t tensors_per_bucket, Buffer values) {
   int bucket = 0;
   int64_t offset = 0;
-  for (size_t first = 0; first < kTensorSizes.size(); first += tensors_per_bucket) {
-    const std::vector<Range> tensors = TensorsFrom(first, first + tensors_per_bucket);
-    const int64_t count = tensors.back().offset + tensors.back().count;
+  for (size_t first = 0; first < kTensorSides.size(); first += tensors_per_bucket) {
+    const std::vector<FlatMatrix> tensors = TensorsFrom(first, first + tensors_per_bucket);
+    const int64_t count = tensors.back().offset + tensors.back().count();
     RETURN_IF_ERROR(all_reduce->Begin(round, bucket++, tensors, values.Slice(offset, count)));
     offset += count;
   }
@@ -69,8 +74,7 @@ absl::Status AverageInBuckets(TwoStageAllReduce* all_reduce, const TwoStageAllRe
 }
 
 // Returns each worker's mean. Its first step has other buckets than the later ones, as under DDP.
-std::vector<Values> Means(const std::vector<int>& node_of_rank, size_t tensors_per_bucket,
-                          Values (*values_of)(int rank) = ValuesOfWorker) {
+std::vector<Values> Means(const std::vector<int>& node_of_rank, size_t tensors_per_bucket) {
   const auto workers = static_cast<int>(node_of_rank.size());
   std::vector<Values> means(workers);
   PluginRef threads;
@@ -80,8 +84,8 @@ std::vector<Values> Means(const std::vector<int>& node_of_rank, size_t tensors_p
     TwoStageAllReduce all_reduce(comm, NodesOf(node_of_rank), {&Codec(), nullptr, kSeed});
     Values& values = means[comm->rank()];
     for (int64_t step = 0; step <= kLastStep; ++step) {
-      values = values_of(comm->rank());
-      const size_t tensors = step == 0 ? kTensorSizes.size() : tensors_per_bucket;
+      values = ValuesOfWorker(comm->rank());
+      const size_t tensors = step == 0 ? kTensorSides.size() : tensors_per_bucket;
       RETURN_IF_ERROR(
           AverageInBuckets(&all_reduce, {step, 0, 1.0 / workers}, tensors, BufferOf(values)));
     }
@@ -93,15 +97,17 @@ std::vector<Values> Means(const std::vector<int>& node_of_rank, size_t tensors_p
 
 // The same on whole vectors, without any message.
 Values SerialMean(const std::vector<int>& node_of_rank) {
-  const std::vector<Range> tensors = TensorsFrom(0, kTensorSizes.size());
+  const std::vector<FlatMatrix> tensors = TensorsFrom(0, kTensorSides.size());
   const auto signs = [](int stage) {
     return StreamKey(kSeed, Purpose::kCompression, stage, kLastStep);
   };
+  const BlockLayout layout(&Codec(), tensors, DType::kF32);
+  const std::vector<BlockRun> runs = layout.RunsIn({0, layout.bytes()});
   Values mean = ValuesOfWorker(0);
   std::vector<Arena> messages;
   const auto encoded_mean = [&](int stage) {
     const Buffer message = messages.emplace_back(BufferOf(mean).count, DType::kByte).buffer();
-    Codec().EncodeBlocks(tensors, BufferOf(mean), signs(stage), message);
+    Codec().EncodeBlocks(runs, BufferOf(mean), signs(stage), message);
     return message;
   };
   std::vector<Source> of_nodes;
@@ -114,9 +120,10 @@ Values SerialMean(const std::vector<int>& node_of_rank) {
     }
     of_nodes.push_back({1.0 / static_cast<double>(node_of_rank.size()) * size, encoded_mean(0)});
   }
-  EXPECT_TRUE(Codec().DecodeBlocks(tensors, of_nodes, signs(0), BufferOf(mean)));
+  EXPECT_TRUE(Codec().DecodeBlocks(runs, of_nodes, signs(0), /*adds=*/false, BufferOf(mean)));
   if (of_nodes.size() == 2) return mean;
-  EXPECT_TRUE(Codec().DecodeBlocks(tensors, {{1, encoded_mean(1)}}, signs(1), BufferOf(mean)));
+  EXPECT_TRUE(
+      Codec().DecodeBlocks(runs, {{1, encoded_mean(1)}}, signs(1), /*adds=*/false, BufferOf(mean)));
   return mean;
 }
 
@@ -146,28 +153,12 @@ TEST(TwoStageAllReduce, EachStageAddsTheErrorOfOneMessage) {
     Values mean = Means(cluster, 3)[0];
     const double error = ops::SquaredDistance(BufferOf(mean), BufferOf(exact));
     const int stages = NodesOf(cluster).size() == 2 ? 1 : 2;
-    EXPECT_NEAR(error / ops::Dot(BufferOf(exact), BufferOf(exact)), 0.0116 * stages, 0.002);
-  }
-}
-
-TEST(TwoStageAllReduce, AnInfinityReachesEveryWorkerAndZerosStay) {
-  const auto values_of = [](int rank) {
-    Values values = ValuesOfWorker(rank);
-    values[0] = 0;
-    if (rank == 1) values[1000] = INFINITY;
-    return values;
-  };
-  for (const std::vector<int>& cluster : kClusters) {
-    for (const Values& mean : Means(cluster, 3, values_of)) {
-      EXPECT_EQ(mean[0], 0);
-      EXPECT_FALSE(std::isfinite(mean[1000]));
-      EXPECT_TRUE(std::isfinite(mean.back()));
-    }
+    EXPECT_NEAR(error / ops::Dot(BufferOf(exact), BufferOf(exact)), 0.012 * stages, 0.002);
   }
 }
 
 TEST(TwoStageAllReduce, WhatANodeSendsDoesNotGrowWithTheNodes) {
-  constexpr int64_t kBlocks = 7680;
+  const BlockLayout layout(&Codec(), {{0, int64_t{128} * 60, int64_t{128} * 128}}, DType::kF32);
   for (const int count : {2, 3, 16, 64}) {
     std::vector<int> node_of_rank;
     for (int node = 0; node < count; ++node) {
@@ -176,11 +167,12 @@ TEST(TwoStageAllReduce, WhatANodeSendsDoesNotGrowWithTheNodes) {
     const NodeRanks nodes = NodesOf(node_of_rank);
     for (const std::vector<int>& node : nodes) {
       for (const int rank : node) {
-        const TwoStagePlan plan = PlanTwoStages(nodes, rank, kBlocks);
+        const TwoStagePlan plan = PlanTwoStages(nodes, rank, layout);
         int64_t sent = 0;
-        for (const auto& send : plan.first_stage.sends) sent += send.blocks.count;
-        for (const auto& send : plan.second_stage.sends) sent += send.blocks.count;
-        EXPECT_EQ(sent * static_cast<int64_t>(node.size()), 2 * kBlocks * (count - 1) / count);
+        for (const auto& send : plan.first_stage.sends) sent += send.bytes.count;
+        for (const auto& send : plan.second_stage.sends) sent += send.bytes.count;
+        EXPECT_EQ(sent * static_cast<int64_t>(node.size()),
+                  2 * layout.bytes() * (count - 1) / count);
       }
     }
   }

@@ -10,9 +10,11 @@ namespace {
 
 using Transfers = std::vector<TwoStagePlan::Transfer>;
 
-Range EvenPart(const Range& whole, size_t parts, size_t index) {
+// Returns one of about equal parts of whole blocks.
+Range EvenPart(const BlockLayout& layout, const Range& whole, size_t parts, size_t index) {
   const auto border = [&](size_t i) {
-    return whole.offset + whole.count * static_cast<int64_t>(i) / static_cast<int64_t>(parts);
+    const int64_t before = whole.count * static_cast<int64_t>(i) / static_cast<int64_t>(parts);
+    return layout.BorderUpTo(whole.offset + before);
   };
   return {border(index), border(index + 1) - border(index)};
 }
@@ -22,26 +24,28 @@ void AddTransfer(int peer, int64_t slot, int64_t count, Transfers* transfers) {
 }
 
 struct Segment {
-  Range blocks;
+  Range bytes;
   std::vector<int> carriers;  // by node
 };
 
-std::vector<Segment> SegmentsOfShare(const NodeRanks& nodes, int64_t blocks, const Range& share) {
+std::vector<Segment> SegmentsOfShare(const NodeRanks& nodes, const BlockLayout& layout,
+                                     const Range& share) {
+  const int64_t bytes = layout.bytes();
   std::vector<Segment> segments;
   std::vector<size_t> carrier(nodes.size());
   for (int64_t begin = share.offset; begin < share.offset + share.count;) {
     Segment& segment = segments.emplace_back();
-    int64_t end = blocks;
+    int64_t end = bytes;
     for (size_t node = 0; node < nodes.size(); ++node) {
       const auto end_of_carrier = [&] {
-        const Range carried = EvenPart({0, blocks}, nodes[node].size(), carrier[node]);
+        const Range carried = EvenPart(layout, {0, bytes}, nodes[node].size(), carrier[node]);
         return carried.offset + carried.count;
       };
       while (end_of_carrier() <= begin) ++carrier[node];
       segment.carriers.push_back(nodes[node][carrier[node]]);
       end = std::min(end, end_of_carrier());
     }
-    segment.blocks = {begin, end - begin};
+    segment.bytes = {begin, end - begin};
     begin = end;
   }
   return segments;
@@ -49,9 +53,9 @@ std::vector<Segment> SegmentsOfShare(const NodeRanks& nodes, int64_t blocks, con
 
 // The slots hold the first node's message, and then the second's.
 void PlanSwap(const std::vector<Segment>& segments, size_t node, TwoStagePlan* plan) {
-  const int64_t blocks = plan->result.blocks.count;
-  plan->slots = 2 * blocks;
-  plan->result.messages = {0, blocks};
+  const int64_t bytes = plan->result.bytes.count;
+  plan->slots = 2 * bytes;
+  plan->result.messages = {0, bytes};
   const int64_t own = plan->result.messages[node];
   const int64_t other = plan->result.messages[1 - node];
   plan->slot_of_share = own + plan->share.offset;
@@ -62,20 +66,21 @@ void PlanSwap(const std::vector<Segment>& segments, size_t node, TwoStagePlan* p
 }
 
 // The slots hold the mean's message, this worker's share, and then what it receives for its pieces.
-void PlanOwners(const std::vector<Segment>& segments, size_t node, TwoStagePlan* plan) {
+void PlanOwners(const BlockLayout& layout, const std::vector<Segment>& segments, size_t node,
+                TwoStagePlan* plan) {
   plan->result.messages = {0};
-  plan->slot_of_share = plan->result.blocks.count;
+  plan->slot_of_share = plan->result.bytes.count;
   plan->slots = plan->slot_of_share + plan->share.count;
   const int64_t to_slot = plan->slot_of_share - plan->share.offset;
   for (const auto& [range, carriers] : segments) {
     const size_t nodes = carriers.size();
-    const Range own = EvenPart(range, nodes, node);
+    const Range own = EvenPart(layout, range, nodes, node);
     std::vector<int64_t> messages(nodes, to_slot + own.offset);
     // Each node begins with the next one, so that none receives from all at once.
     for (size_t distance = 1; distance < nodes; ++distance) {
       const size_t other = (node + distance) % nodes;
       const int peer = carriers[other];
-      const Range theirs = EvenPart(range, nodes, other);
+      const Range theirs = EvenPart(layout, range, nodes, other);
       messages[other] = std::exchange(plan->slots, plan->slots + own.count);
       AddTransfer(peer, to_slot + theirs.offset, theirs.count, &plan->first_stage.sends);
       AddTransfer(peer, messages[other], own.count, &plan->first_stage.receives);
@@ -88,17 +93,23 @@ void PlanOwners(const std::vector<Segment>& segments, size_t node, TwoStagePlan*
 
 }  // namespace
 
-TwoStagePlan PlanTwoStages(const NodeRanks& nodes, int rank, int64_t blocks) {
+TwoStagePlan PlanTwoStages(const NodeRanks& nodes, int rank, const BlockLayout& layout) {
+  const int64_t bytes = layout.bytes();
   size_t node = 0;
   while (!absl::c_linear_search(nodes[node], rank)) ++node;
   TwoStagePlan plan;
-  plan.result.blocks = {0, blocks};
+  plan.result.bytes = {0, bytes};
   for (const int peer : nodes[node]) {
-    plan.shares.push_back({peer, EvenPart({0, blocks}, nodes[node].size(), plan.shares.size())});
-    if (peer == rank) plan.share = plan.shares.back().blocks;
+    plan.shares.push_back(
+        {peer, EvenPart(layout, {0, bytes}, nodes[node].size(), plan.shares.size())});
+    if (peer == rank) plan.share = plan.shares.back().bytes;
   }
-  const std::vector<Segment> segments = SegmentsOfShare(nodes, blocks, plan.share);
-  (nodes.size() == 2 ? PlanSwap : PlanOwners)(segments, node, &plan);
+  const std::vector<Segment> segments = SegmentsOfShare(nodes, layout, plan.share);
+  if (nodes.size() == 2) {
+    PlanSwap(segments, node, &plan);
+  } else {
+    PlanOwners(layout, segments, node, &plan);
+  }
   for (const auto& [peer, theirs] : plan.shares) {
     if (peer == rank) continue;
     for (const int64_t message : plan.result.messages) {

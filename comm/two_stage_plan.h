@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <vector>
 
+#include "comm/block_layout.h"
 #include "core/layout.h"
 
 namespace starling {
@@ -16,23 +17,23 @@ namespace starling {
 // The ranks of each node's workers, in the order of all additions.
 using NodeRanks = std::vector<std::vector<int>>;
 
-// All ranges count blocks. Encoded blocks lie in one array of `slots` blocks.
+// All ranges count bytes of encoded blocks, which lie in one array of `slots` bytes.
 struct TwoStagePlan {
   struct Transfer {
     int peer = 0;
-    Range blocks;
+    Range bytes;
   };
   struct Exchange {
     std::vector<Transfer> sends;
     std::vector<Transfer> receives;
   };
   struct Sum {
-    Range blocks;                   // of the bucket
+    Range bytes;                    // of the bucket's message
     std::vector<int64_t> messages;  // their first slots, by node
   };
 
   int64_t slots = 0;
-  std::vector<Transfer> shares;  // of the bucket, for each worker of this node
+  std::vector<Transfer> shares;  // of the bucket's message, for each worker of this node
   Range share;                   // this worker's
   int64_t slot_of_share = 0;
 
@@ -46,7 +47,7 @@ struct TwoStagePlan {
 };
 
 // There are at least two nodes, and one of them has `rank`.
-TwoStagePlan PlanTwoStages(const NodeRanks& nodes, int rank, int64_t blocks);
+TwoStagePlan PlanTwoStages(const NodeRanks& nodes, int rank, const BlockLayout& layout);
 
 }  // namespace starling
 

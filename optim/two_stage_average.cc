@@ -3,6 +3,7 @@
 #include <numeric>
 
 #include "absl/memory/memory.h"
+#include "comm/block_layout.h"
 #include "core/status.h"
 
 namespace starling {
@@ -32,10 +33,10 @@ TwoStageAverage::TwoStageAverage(const Worker& worker, const BlockwiseCompressor
 
   auto tensor = worker.layout->tensors.begin();
   for (const Range& bucket : worker.layout->buckets) {
-    std::vector<Range>& of_bucket = tensors_.emplace_back();
+    std::vector<FlatMatrix>& of_bucket = tensors_.emplace_back();
     const int64_t end = bucket.offset + bucket.count;
     for (; tensor != worker.layout->tensors.end() && tensor->offset < end; ++tensor) {
-      of_bucket.push_back({tensor->offset - bucket.offset, tensor->count});
+      of_bucket.push_back(AsMatrix(tensor->offset - bucket.offset, *tensor));
     }
   }
   std::vector<int> everyone(worker.count);

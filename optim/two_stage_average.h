@@ -39,7 +39,7 @@ class TwoStageAverage {
   const bool overlaps_;
   std::unique_ptr<CompressorKernels> own_kernels_;
   TwoStageAllReduce::Options options_;
-  std::vector<std::vector<Range>> tensors_;  // by bucket
+  std::vector<std::vector<FlatMatrix>> tensors_;  // by bucket
   double weight_ = 1;
   std::unique_ptr<TwoStageAllReduce> all_reduce_;
 };

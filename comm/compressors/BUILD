@@ -14,6 +14,19 @@ starling_library(
     deps = ["//core:buffer", "//core:layout"],
 )
 
+starling_library(
+    name = "rotated_block",
+    srcs = [],
+    hdrs = ["rotated_block.h", "rotated_block-inl.h", "rotated_rounding-inl.h"],
+    deps = [
+        "//core:buffer",
+        "//core/device:host_device",
+        "//core/ops:fused_pass",
+        "//core/ops:vector",
+        "//core/random:philox",
+    ],
+)
+
 starling_library(name = "tiling", srcs = [], deps = ["//core:layout"])
 
 starling_library(name = "scratch", deps = ["//core:buffer"])

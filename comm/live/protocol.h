@@ -9,7 +9,7 @@
 namespace starling {
 
 // Raise it with any change to what sites send one another, or to a rule that all must follow alike.
-inline constexpr int kSiteProtocol = 2;
+inline constexpr int kSiteProtocol = 3;
 
 // Returns Starling's version, which every site reports.
 live::Property VersionProperty();

@@ -91,3 +91,9 @@ starling_test(
 )
 
 starling_library(name = "wiretap", testonly = True, deps = ["//third_party/zeromq"])
+
+starling_library(
+    name = "awkward_gradients",
+    testonly = True,
+    deps = ["//comm:blockwise_compressor", "//core:buffer", "//core/ops", "//core/random"],
+)

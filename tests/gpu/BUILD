@@ -88,7 +88,7 @@ starling_library(
     alwayslink = True,
 )
 
-WITH_KERNELS = ["hadamard", "quantize", "random_k", "sign", "top_k"]
+WITH_KERNELS = ["hadamard", "quantize", "random_k", "sign", "tiled_hadamard", "top_k"]
 
 [genrule(
     name = name + "_gpu_as_cc",
@@ -102,6 +102,7 @@ starling_library(
     testonly = True,
     srcs = [name + "_gpu.cc" for name in WITH_KERNELS],
     hdrs = [],
+    copts = ["-Wno-unknown-pragmas"],  # nvcc's unroll
     target_compatible_with = WITHOUT_CUDA,
     deps = ["//core/device/cuda:on_host"] + ["//comm/compressors/" + name for name in WITH_KERNELS],
     alwayslink = True,
@@ -125,6 +126,24 @@ starling_test(
         "//core:create_from_text",
         "//core:layout",
         "//core:status",
+        "//core/ops",
+    ],
+)
+
+starling_test(
+    name = "tiled_hadamard_kernels_test",
+    size = "medium",
+    deps = [
+        ":card",
+        ":device_testing",
+        "//comm:block_layout",
+        "//comm:blockwise_compressor",
+        "//comm:compressor",
+        "//comm:compressor_kernels",
+        "//comm/compressors/tiled_hadamard",
+        "//comm/testing:awkward_gradients",
+        "//core:buffer",
+        "//core:create_from_text",
         "//core/ops",
     ],
 )

@@ -6,27 +6,14 @@
 #include <type_traits>
 
 #include "comm/blockwise_compressor.h"
-#include "comm/compressors/hadamard/block.h"
 #include "comm/compressors/hadamard/hadamard_gpu.h"
+#include "comm/compressors/rotated_block.h"
 #include "core/device/cuda/block.cuh"
 #include "core/device/cuda/fused_pass.cuh"
 #include "core/device/cuda/launch.cuh"
 
-namespace starling::device_rules {
-
-template <typename T>
-STARLING_HOST_DEVICE T Clamp(T x, T least, T most) {
-  return x < least ? least : x > most ? most : x;
-}
-
-template <typename T>
-STARLING_HOST_DEVICE T Floor(T x) {
-  return std::floor(x);
-}
-
-}  // namespace starling::device_rules
-
-#include "comm/compressors/hadamard/rounding-inl.h"
+// This comes after fused_pass.cuh, which makes it compile for the device.
+#include "comm/compressors/rotated_rounding-inl.h"
 
 namespace starling::cuda {
 namespace {
@@ -161,59 +148,55 @@ class HadamardKernels final : public CompressorKernels, public BlockCodec {
   int64_t ScratchBytes(int64_t, DType) const override { return 0; }
 
   void Encode(Buffer values, const MessageStreams& streams, Buffer message, Buffer) const override {
-    EncodeBlocks({{0, values.count}}, values, streams.shared, message);
+    EncodeBlocks({RunOfAll(values)}, values, streams.shared, message);
   }
 
   void AddDecoded(absl::Span<const Source> messages, uint64_t shared, Buffer out,
                   Buffer) const override {
-    Decode({{0, out.count}}, messages, shared, /*adds=*/true, out);
+    DecodeBlocks({RunOfAll(out)}, messages, shared, /*adds=*/true, out);
   }
 
-  void EncodeBlocks(absl::Span<const Range> tensors, Buffer values, uint64_t shared,
+  void EncodeBlocks(absl::Span<const BlockRun> runs, Buffer values, uint64_t shared,
                     Buffer message) const override {
-    ForEachTensor(tensors, values, shared, [&](const TensorFormat& format, auto* from, int64_t at) {
+    ForEachRun(runs, values, shared, [&](const TensorFormat& format, auto* from, int64_t at) {
       using T = std::remove_pointer_t<decltype(from)>;
       Start(EncodeTensorBlocks<T>, GridOf(format), CurrentQueue(), format, from,
             Data<uint8_t>(message) + at);
     });
   }
 
-  bool DecodeBlocks(absl::Span<const Range> tensors, absl::Span<const Source> messages,
-                    uint64_t shared, Buffer out) const override {
-    Decode(tensors, messages, shared, /*adds=*/false, out);
-    return true;
-  }
-
- private:
-  static int GridOf(const TensorFormat& format) {
-    return GridFor(hadamard::CountBlocks(format.entries));
-  }
-
-  // Calls `use` with each tensor's format, its elements and the first byte of its blocks.
-  template <typename Use>
-  void ForEachTensor(absl::Span<const Range> tensors, Buffer values, uint64_t shared,
-                     const Use& use) const {
-    CHECK(values.type == DType::kF32 || values.type == DType::kF64);
-    TensorFormat format{bits_, hadamard::SignBits(shared), 0,
-                        hadamard::BlockBytes(bits_, values.type)};
-    int64_t at = 0;
-    for (const Range& tensor : tensors) {
-      format.entries = tensor.count;
-      WithType(values,
-               [&](auto zero) { use(format, Data<decltype(zero)>(values) + tensor.offset, at); });
-      at += hadamard::CountBlocks(tensor.count) * format.block_bytes;
-    }
-  }
-
-  void Decode(absl::Span<const Range> tensors, absl::Span<const Source> messages, uint64_t shared,
-              bool adds, Buffer out) const {
+  bool DecodeBlocks(absl::Span<const BlockRun> runs, absl::Span<const Source> messages,
+                    uint64_t shared, bool adds, Buffer out) const override {
     InPortions(messages, [&](const device::Terms& some) {
-      ForEachTensor(tensors, out, shared, [&](const TensorFormat& format, auto* to, int64_t at) {
+      ForEachRun(runs, out, shared, [&](const TensorFormat& format, auto* to, int64_t at) {
         using T = std::remove_pointer_t<decltype(to)>;
         Start(DecodeTensorBlocks<T>, GridOf(format), CurrentQueue(), format, some, at, adds, to);
       });
       adds = true;
     });
+    return true;
+  }
+
+ private:
+  static BlockRun RunOfAll(const Buffer& values) { return {{}, {}, {0, values.count}, {}}; }
+
+  static int GridOf(const TensorFormat& format) {
+    return GridFor(hadamard::CountBlocks(format.entries));
+  }
+
+  // Calls `use` with each run's format, its elements and the first byte of its blocks.
+  template <typename Use>
+  void ForEachRun(absl::Span<const BlockRun> runs, Buffer values, uint64_t shared,
+                  const Use& use) const {
+    CHECK(values.type == DType::kF32 || values.type == DType::kF64);
+    TensorFormat format{bits_, hadamard::SignBits(shared), 0,
+                        hadamard::BlockBytes(bits_, values.type)};
+    for (const BlockRun& run : runs) {
+      format.entries = run.elements.count;
+      WithType(values, [&](auto zero) {
+        use(format, Data<decltype(zero)>(values) + run.elements.offset, run.bytes.offset);
+      });
+    }
   }
 
   const int bits_;

@@ -5,7 +5,7 @@
 #include <cstdint>
 
 #include "absl/types/span.h"
-#include "comm/compressors/hadamard/block.h"
+#include "comm/compressors/rotated_block.h"
 #include "core/buffer.h"
 
 namespace starling::hadamard {

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "comm/block_layout.h"
 #include "comm/blockwise_compressor.h"
 #include "comm/compressor.h"
 #include "comm/testing/compressor_conformance.h"
@@ -123,9 +124,14 @@ Vector ReceivedTogether(Vector values, const std::vector<Range>& tensors, DType 
   const Buffer wide = AsBuffer(absl::MakeSpan(values));
   const Arena typed(wide.count, type);
   const Arena message(wide.count + 256 * static_cast<int64_t>(tensors.size()), DType::kByte);
+  std::vector<FlatMatrix> vectors;
+  vectors.reserve(tensors.size());
+  for (const Range& tensor : tensors) vectors.push_back({tensor.offset, 1, tensor.count});
+  const BlockLayout layout(&codec, vectors, type);
+  const std::vector<BlockRun> runs = layout.RunsIn({0, layout.bytes()});
   ops::Convert(wide, typed.buffer());
-  codec.EncodeBlocks(tensors, typed.buffer(), 7, message.buffer());
-  EXPECT_TRUE(codec.DecodeBlocks(tensors, {{1, message.buffer()}}, 7, typed.buffer()));
+  codec.EncodeBlocks(runs, typed.buffer(), 7, message.buffer());
+  EXPECT_TRUE(codec.DecodeBlocks(runs, {{1, message.buffer()}}, 7, /*adds=*/false, typed.buffer()));
   ops::Convert(typed.buffer(), wide);
   return values;
 }

@@ -28,12 +28,19 @@ starling_library(
     hdrs = ["block.cuh", "fused_pass.cuh", "launch.cuh"],
     target_compatible_with = CUDA_ONLY,
     visibility = ["//visibility:public"],
+    deps = [":launch_headers", "//third_party/cuda"],
+)
+
+# The same for a library that brings its own CUDA runtime.
+starling_library(
+    name = "launch_headers",
+    srcs = [],
+    hdrs = ["block.cuh", "fused_pass.cuh", "launch.cuh"],
     deps = [
         "//core:buffer",
         "//core/device",
         "//core/device:elements",
         "//core/ops:fused_pass",
-        "//third_party/cuda",
         "//third_party/glog",
     ],
 )

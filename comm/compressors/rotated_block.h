@@ -1,8 +1,8 @@
-// The format of a block, and the arithmetic that is done once for each. It compiles for the host
-// and for the device. rounding-inl.h has the arithmetic of single entries, and README.md the
-// equations.
-#ifndef COMM_COMPRESSORS_HADAMARD_BLOCK_H_
-#define COMM_COMPRESSORS_HADAMARD_BLOCK_H_
+// The block that `hadamard` and `tiled_hadamard` rotate, and the arithmetic that is done once for
+// each. It compiles for the host and for the device. rotated_rounding-inl.h has the arithmetic of
+// single entries, and hadamard/README.md the equations.
+#ifndef COMM_COMPRESSORS_ROTATED_BLOCK_H_
+#define COMM_COMPRESSORS_ROTATED_BLOCK_H_
 
 #include <cmath>
 #include <cstdint>
@@ -54,8 +54,12 @@ STARLING_HOST_DEVICE constexpr double LevelDistance(int bits) {
   if (bits == 1) return 1.596;
   if (bits == 2) return 0.9957;
   if (bits == 3) return 0.586;
-  return bits == 4 ? 0.3352 : 0.0308;
+  if (bits == 4) return 0.3352;
+  if (bits == 6) return 0.1041;
+  return bits == 7 ? 0.0569 : 0.0308;
 }
+
+constexpr bool IsWidth(int bits) { return (bits >= 1 && bits <= 4) || bits == 8; }
 
 // Levels lie halfway between integers. A level's code is the integer below it, plus this.
 STARLING_HOST_DEVICE constexpr int CodeOffset(int bits) { return 1 << (bits - 1); }
@@ -101,4 +105,4 @@ STARLING_HOST_DEVICE T ScaleOf(T products, T first_entry, T factor, int bits) {
 
 }  // namespace starling::hadamard
 
-#endif  // COMM_COMPRESSORS_HADAMARD_BLOCK_H_
+#endif  // COMM_COMPRESSORS_ROTATED_BLOCK_H_

@@ -1,0 +1,181 @@
+// Finds the scales of a tile (scales.h) on a GPU. A thread takes a row or a column at a time, so
+// that the sums have the host's order.
+#ifndef COMM_COMPRESSORS_TILED_HADAMARD_GPU_SCALES_CUH_
+#define COMM_COMPRESSORS_TILED_HADAMARD_GPU_SCALES_CUH_
+
+#include <cuda_runtime.h>
+
+#include <cmath>
+#include <cstdint>
+
+#include "comm/compressors/tiled_hadamard/block_header.h"
+#include "comm/compressors/tiled_hadamard/gpu_tile.cuh"
+#include "comm/compressors/tiled_hadamard/scales.h"
+#include "core/device/cuda/launch.cuh"
+
+namespace starling::tiles {
+
+// It lies in shared memory, and all threads of a block call Find together.
+class SharedScales {
+ public:
+  // Writes the exponent and the scales of the tile's message.
+  template <typename Entries>
+  __device__ void Find(const Tile& tile, const Entries& entries, uint8_t* message) {
+    StageMagnitudes(tile, entries);
+    __syncthreads();
+    for (int row = Thread(); row < tile.height; row += cuda::kThreads) FindRowUnit(tile, row);
+    __syncthreads();
+    const int column = Thread();
+    const float unit = column < tile.width ? ColumnUnit(SumOfColumn(tile, column)) : 0;
+    if (column < kMostColumns) column_factors_[column] = InverseOrZero(unit);
+    __syncthreads();
+    for (int row = Thread(); row < tile.height; row += cuda::kThreads) AddRowSquares(tile, row);
+    __syncthreads();
+    const float squares = column < tile.width ? SquaresOfColumn(tile, column) : 0;
+    __syncthreads();
+    if (column < RoundUp(tile.width, kWordBytes)) {
+      const int code = ColumnScaleCode(std::sqrt(squares), unit);
+      message[tile.column_scales() + column] = static_cast<uint8_t>(code);
+      column_factors_[column] = InverseOrZero(ColumnScale(code));
+    }
+    WriteRowScales(tile, message);
+    __syncthreads();
+  }
+
+  // Returns an entry divided by its scales, or its mark.
+  __device__ float Normalized(float value, Position position) const {
+    const float of_row = row_factors_[position.row];
+    const float of_column = column_factors_[position.column];
+    const int32_t magnitude = device::BitCast<int32_t>(value) & kMagnitudeBits;
+    if (magnitude >= kInfiniteMagnitude) return device::BitCast<float>(kNanMark);
+    if (magnitude != 0) return value * of_row * of_column;
+    return device::BitCast<float>(of_row > 0 && of_column > 0 ? kZeroMark : 0);
+  }
+
+ private:
+  static __device__ int Thread() { return static_cast<int>(threadIdx.x); }
+
+  // Rows lie an odd number of words apart, so that the threads of a warp read different banks.
+  static __device__ int Pitch(const Tile& tile) { return RoundUp(tile.width, kRowSums) + 2; }
+
+  __device__ float Magnitude(const Tile& tile, int row, int column) const {
+    return FromRaw<DType::kBF16, float>(magnitudes_[row * Pitch(tile) + column]);
+  }
+
+  // Calls use(i, bits of the magnitude) for each of kRowSums columns from `first` on.
+  template <typename Use>
+  __device__ void ForEachOfRow(const Tile& tile, int row, int first, const Use& use) const {
+#pragma unroll
+    for (int i = 0; i < kRowSums; i += 2) {
+      const auto pair = device::Load<2>(magnitudes_ + row * Pitch(tile) + first + i);
+      use(i, pair.v[0]);
+      use(i + 1, pair.v[1]);
+    }
+  }
+
+  template <typename Entries>
+  __device__ void StageMagnitudes(const Tile& tile, const Entries& entries) {
+    constexpr int kLoads = 8;  // that a thread has under way
+    constexpr int kStep = kOwn * cuda::kThreads;
+    if (Thread() == 0) tile_exponent_ = kLeastTileExponent;
+    for (int first = kOwn * Thread(); first < tile.entries(); first += kLoads * kStep) {
+      float values[kLoads][kOwn];
+#pragma unroll
+      for (int i = 0; i < kLoads; ++i) entries.Load(first + i * kStep, values[i]);
+#pragma unroll
+      for (int i = 0; i < kLoads; ++i) {
+        entries.ForEach(first + i * kStep, [&](int own, Position position) {
+          const int32_t magnitude = device::BitCast<int32_t>(values[i][own]) & kMagnitudeBits;
+          magnitudes_[position.row * Pitch(tile) + position.column] =
+              static_cast<uint16_t>(magnitude < kInfiniteMagnitude ? magnitude >> 16 : 0);
+        });
+      }
+    }
+    for (int row = Thread(); row < tile.height; row += cuda::kThreads) {
+      for (int column = tile.width; column % kRowSums != 0; ++column) {
+        magnitudes_[row * Pitch(tile) + column] = 0;
+      }
+    }
+  }
+
+  __device__ void FindRowUnit(const Tile& tile, int row) {
+    int32_t largest = 0;
+    int32_t sum = 0;
+    int32_t count = 0;
+    for (int first = 0; first < tile.width; first += kRowSums) {
+      ForEachOfRow(tile, row, first, [&](int, uint16_t bits) {
+        largest = bits > largest ? bits : largest;
+        sum += bits;
+        count += bits != 0 ? 1 : 0;
+      });
+    }
+    const int exponent = RowExponent(largest, sum, count);
+    row_exponents_[row] = exponent;
+    row_factors_[row] = PowerOfTwo(-exponent);
+    atomicMax(&tile_exponent_, exponent);
+  }
+
+  __device__ float SumOfColumn(const Tile& tile, int column) const {
+    float sum = 0;
+#pragma unroll 8
+    for (int row = 0; row < tile.height; ++row) {
+      sum = sum + Magnitude(tile, row, column) * row_factors_[row];
+    }
+    return sum;
+  }
+
+  __device__ void AddRowSquares(const Tile& tile, int row) {
+    const float factor = row_factors_[row];
+    float sums[kRowSums] = {};
+    for (int first = 0; first < tile.width; first += kRowSums) {
+      ForEachOfRow(tile, row, first, [&](int i, uint16_t bits) {
+        const float v = FromRaw<DType::kBF16, float>(bits) * factor * column_factors_[first + i];
+        sums[i] = sums[i] + v * v;
+      });
+    }
+#pragma unroll
+    for (int half = kRowSums / 2; half > 0; half /= 2) {
+#pragma unroll
+      for (int i = 0; i < half; ++i) sums[i] = sums[i] + sums[i + half];
+    }
+    row_squares_[row] = sums[0];
+    row_weights_[row] = InverseOrZero(sums[0]);
+  }
+
+  __device__ float SquaresOfColumn(const Tile& tile, int column) const {
+    const float factor = column_factors_[column];
+    float sum = 0;
+#pragma unroll 8
+    for (int row = 0; row < tile.height; ++row) {
+      const float v = Magnitude(tile, row, column) * row_factors_[row] * factor;
+      sum = sum + v * v * row_weights_[row];
+    }
+    return sum;
+  }
+
+  __device__ void WriteRowScales(const Tile& tile, uint8_t* message) {
+    const int exponent = tile_exponent_;
+    if (Thread() == 0) StoreWord(static_cast<uint32_t>(exponent), message);
+    for (int row = Thread(); row < RoundUp(tile.height, kWordBytes); row += cuda::kThreads) {
+      int code = 0;
+      if (row < tile.height) {
+        code = RowScaleCode(std::sqrt(row_squares_[row]), row_exponents_[row], exponent);
+      }
+      message[Tile::row_scales() + row] = static_cast<uint8_t>(code);
+      row_factors_[row] = InverseOrZero(RowScale(code, exponent));
+    }
+  }
+
+  // The factors are the inverses of the first round's units, and then those of the scales.
+  alignas(16) float row_factors_[kMostRows];
+  alignas(16) float column_factors_[kMostColumns];
+  alignas(16) float row_weights_[kMostRows];
+  float row_squares_[kMostRows];
+  int row_exponents_[kMostRows];
+  int tile_exponent_;
+  alignas(4) uint16_t magnitudes_[kMostEntries + 2 * kMostRows];
+};
+
+}  // namespace starling::tiles
+
+#endif  // COMM_COMPRESSORS_TILED_HADAMARD_GPU_SCALES_CUH_

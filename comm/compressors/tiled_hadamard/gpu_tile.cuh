@@ -1,0 +1,148 @@
+// How the threads of a GPU read and write the entries of a tile.
+#ifndef COMM_COMPRESSORS_TILED_HADAMARD_GPU_TILE_CUH_
+#define COMM_COMPRESSORS_TILED_HADAMARD_GPU_TILE_CUH_
+
+#include <cuda_runtime.h>
+
+#include <cstdint>
+
+#include "comm/compressors/tiled_hadamard/tile_grid.h"
+#include "core/buffer.h"
+#include "core/device/elements.h"
+
+namespace starling::tiles {
+
+// A thread takes so many consecutive entries at a time.
+inline constexpr int kOwn = 4;
+
+template <DType kType>
+using RawOf = typename device::Format<kType>::Raw;
+
+template <DType kType, typename T>
+__device__ T FromRaw(RawOf<kType> raw) {
+  if constexpr (kType == DType::kF64) {
+    return static_cast<T>(device::BitCast<double>(raw));
+  } else if constexpr (kType == DType::kF32) {
+    return device::BitCast<float>(raw);
+  } else if constexpr (kType == DType::kBF16) {
+    return device::BitCast<float>(uint32_t{raw} << 16);
+  } else {
+    return device::Widened<kType, float>(raw);
+  }
+}
+
+// `T` is double for F64, and float otherwise.
+template <DType kType, typename T>
+__device__ RawOf<kType> ToRaw(T value) {
+  if constexpr (sizeof(RawOf<kType>) == sizeof(T)) {
+    return device::BitCast<RawOf<kType>>(value);
+  } else {
+    return device::Narrowed<kType>(value);
+  }
+}
+
+// A message may begin at any byte, but one of the all-reduce begins at a word.
+inline __device__ uint32_t LoadWord(const uint8_t* from) {
+  if (reinterpret_cast<uintptr_t>(from) % kWordBytes == 0) {
+    return *reinterpret_cast<const uint32_t*>(from);
+  }
+  return device::LoadUnaligned<uint32_t>(from);
+}
+
+inline __device__ void StoreWord(uint32_t word, uint8_t* to) {
+  if (reinterpret_cast<uintptr_t>(to) % kWordBytes == 0) {
+    *reinterpret_cast<uint32_t*>(to) = word;
+  } else {
+    device::StoreUnaligned(word, to);
+  }
+}
+
+struct Position {
+  int row;
+  int column;
+};
+
+// The entries of a tile, numbered row by row. `kPacked` says that each kOwn of them lie in one row,
+// at an address from which they can be loaded at once.
+template <DType kType, bool kPacked>
+class TileEntries {
+ public:
+  __device__ TileEntries(const Tile& tile, RawOf<kType>* corner)
+      : corner_(corner),
+        stride_(tile.stride),
+        width_(tile.width),
+        count_(tile.entries()),
+        reciprocal_(((1U << kShift) + tile.width - 1) / tile.width) {}
+
+  // Calls use(own, position) for those of the kOwn entries from `first` on that the tile has.
+  template <typename Use>
+  __device__ void ForEach(int first, const Use& use) const {
+    const Position of_first = PositionOf(first);
+#pragma unroll
+    for (int own = 0; own < kOwn; ++own) {
+      if ((kPacked ? first : first + own) >= count_) continue;
+      use(own, kPacked ? Position{of_first.row, of_first.column + own} : PositionOf(first + own));
+    }
+  }
+
+  // Entries past the end are 0.
+  template <typename T>
+  __device__ void Load(int first, T (&values)[kOwn]) const {
+    device::Pack<RawOf<kType>, kOwn> raw = {};
+    if constexpr (kPacked) {
+      if (first < count_) raw = device::Load<kOwn>(AddressOf(PositionOf(first)));
+    } else {
+      ForEach(first, [&](int own, Position position) { raw.v[own] = *AddressOf(position); });
+    }
+#pragma unroll
+    for (int own = 0; own < kOwn; ++own) values[own] = FromRaw<kType, T>(raw.v[own]);
+  }
+
+  template <typename T>
+  __device__ void Store(int first, const T (&values)[kOwn]) const {
+    device::Pack<RawOf<kType>, kOwn> raw;
+#pragma unroll
+    for (int own = 0; own < kOwn; ++own) raw.v[own] = ToRaw<kType>(values[own]);
+    if constexpr (kPacked) {
+      if (first < count_) device::Store(raw, AddressOf(PositionOf(first)));
+    } else {
+      ForEach(first, [&](int own, Position position) { *AddressOf(position) = raw.v[own]; });
+    }
+  }
+
+ private:
+  // The product with the reciprocal is the exact quotient for every entry of a tile.
+  static constexpr int kShift = 22;
+  static_assert(kMostEntries * kMostColumns <= 1 << kShift);
+
+  __device__ Position PositionOf(int entry) const {
+    const auto row = static_cast<int>(static_cast<uint32_t>(entry) * reciprocal_ >> kShift);
+    return {row, entry - row * width_};
+  }
+
+  __device__ RawOf<kType>* AddressOf(Position position) const {
+    return corner_ + position.row * stride_ + position.column;
+  }
+
+  RawOf<kType>* const corner_;
+  const int64_t stride_;
+  const int width_;
+  const int count_;
+  const uint32_t reciprocal_;
+};
+
+// Calls `use` with the tile's TileEntries.
+template <DType kType, typename Use>
+__device__ void WithEntries(const Tile& tile, RawOf<kType>* tensor, const Use& use) {
+  RawOf<kType>* const corner = tensor + tile.corner;
+  const bool is_aligned = reinterpret_cast<uintptr_t>(corner) % (kOwn * sizeof(*corner)) == 0;
+  if (is_aligned && tile.stride % kOwn == 0) {
+    use(TileEntries<kType, true>(tile, corner));
+  } else {
+    use(TileEntries<kType, false>(tile, corner));
+  }
+}
+
+}  // namespace starling::tiles
+
+#endif  // COMM_COMPRESSORS_TILED_HADAMARD_GPU_TILE_CUH_
