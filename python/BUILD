@@ -89,8 +89,17 @@ package_files(
         ],
         exclude = ADAPTERS,
     ) + ["starling/py.typed"],
-    engine = ":libstarling_core.so",
+    library = ":libstarling_core.so",
+    library_path = "starling/_engine.so",
     tags = ["torch"],
+)
+
+# What a script needs beyond :package to quantize on a GPU. It takes a CUDA toolkit.
+package_files(
+    name = "kernels",
+    library = "//python/native:libstarling_kernels.so",
+    library_path = "starling/_base/gpu/kernels.cuda.so",
+    tags = ["manual"],
 )
 
 package_files(

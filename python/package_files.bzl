@@ -1,9 +1,9 @@
-"""package_files: the Python package's sources and its engine, side by side in one output folder."""
+"""package_files: the Python package's sources and its libraries, side by side in one output folder."""
 
 def _package_files_impl(ctx):
     files = []
-    for source in ctx.files.srcs + ctx.files.engine:
-        path = source.short_path[len(ctx.label.package) + 1:] if source.is_source else "starling/_engine.so"
+    for source in ctx.files.srcs + ctx.files.library:
+        path = source.short_path[len(ctx.label.package) + 1:] if source.is_source else ctx.attr.library_path
         link = ctx.actions.declare_file(path)
         ctx.actions.symlink(output = link, target_file = source)
         files.append(link)
@@ -12,7 +12,8 @@ def _package_files_impl(ctx):
 package_files = rule(
     implementation = _package_files_impl,
     attrs = {
-        "engine": attr.label(allow_single_file = True),
+        "library": attr.label(allow_single_file = True),
+        "library_path": attr.string(),
         "srcs": attr.label_list(allow_files = True),
     },
 )

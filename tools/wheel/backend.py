@@ -107,12 +107,16 @@ def _fill(
     torch = chosen.get("torch")
     vendor = Vendor(compiler.prefix, compiler.tools, native)
     on_host = [part for part in chosen if part != "cuda"]
-    built = compiler.compile(["core", "engine", "program", "python", *on_host], torch)
+    has_kernels = os.environ.get("STARLING_CUDA_ARCHITECTURES") != "none"
+    base = ["core", "engine", "program", "python", *(["kernels"] if has_kernels else [])]
+    built = compiler.compile([*base, *on_host], torch)
     say("packing the libraries")
     package_sources = ROOT / "python/starling"
     contents.lay_out(
         package, sources=package_sources, built=built, prefix=compiler.prefix, vendor=vendor
     )
+    if has_kernels:
+        contents.add_kernels(package, built=built)
     examples.lay_out(ROOT / "docs", package / "_native/examples")
     contents.add_python(package, pythons[0], built=built, vendor=vendor)
     vendored = set()
@@ -132,6 +136,7 @@ def _fill(
         compiler.prefix,
         simgrid.install(compiler.prefix) if "sim" in chosen else None,
         torch.folder if torch else None,
+        cuda=pytorch.cuda_home(libraries.KERNELS_CUDA, compiler.prefix) if has_kernels else None,
     )
 
 

@@ -1,6 +1,6 @@
 """Lays out the wheel's files and packs them. python/native/libraries.bzl describes the libraries.
 
-starling/               the package, with an _engine for each version of Python
+starling/               the package, with an _engine for each version of Python, and the kernels
 starling/_native/       the rest of the base, the libraries that it needs, and the parts' sources
 starling/_native/PART/  an optional part (parts.py)
 starling/_native/examples/  the scripts and configs of the manual (examples.py)
@@ -66,6 +66,11 @@ def add_python(package: Path, version: str, *, built: Path, vendor: Vendor) -> N
     vendor.copy(built / "libstarling_engine.so", engine, needs=[core])
     target = native / f"libstarling_python{_suffix(version)}"
     vendor.copy(built / "libstarling_python.so", target, needs=[core, program, engine])
+
+
+def add_kernels(package: Path, *, built: Path) -> None:
+    """Adds the CUDA kernels of scripts, which need no other library of the wheel."""
+    shutil.copyfile(built / "libstarling_kernels.so", package / "_base/gpu/kernels.cuda.so")
 
 
 def _abis(python_versions: list[str]) -> list[str]:

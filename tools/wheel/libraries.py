@@ -17,6 +17,11 @@ from environment import BuildError, exclusively, locked_prefix, python_headers, 
 
 ROOT = Path(__file__).resolve().parents[2]
 
+# The base's kernels have a runtime of their own, which runs on drivers for CUDA 12 and 13.
+KERNELS_CUDA = "12.8"
+# Volta to Blackwell. Code for a capability also runs on the later ones of its generation.
+_KERNELS_ARCHITECTURES = "70,80,90,100,120"
+
 
 def this_python() -> pytorch.Python:
     if sys.version_info < (3, 10) or sys.implementation.name != "cpython":  # noqa: UP036
@@ -62,6 +67,9 @@ class Compiler:
             # A warning that another torch or Python brings must not stop an installation.
             "--per_file_copt=.*@-Wno-error",
         ]
+        if "kernels" in names:
+            variables["CUDA_HOME"] = str(pytorch.cuda_home(KERNELS_CUDA, self.prefix))
+            variables.setdefault("STARLING_CUDA_ARCHITECTURES", _KERNELS_ARCHITECTURES)
         if "cuda" in names and torch:
             variables["CUDA_HOME"] = str(pytorch.cuda_home(str(torch.cuda), self.prefix))
             command.append("--config=cuda")

@@ -29,8 +29,22 @@ def _collect_torchs(folder: Path, torch: Path) -> None:
             shutil.copy(path, folder)
 
 
+def _collect_cudas(folder: Path, cuda: Path) -> str:
+    """Returns the line of the CUDA runtime, which is linked into the kernels."""
+    (record,) = cuda.glob("packages/conda-meta/cuda-cudart-static_linux-64-*.json")
+    package = json.loads(record.read_text())
+    shutil.copytree(Path(package["extracted_package_dir"], "info/licenses"), folder)
+    return f"{folder.name} {package['version']}: {package['license']}; linked statically"
+
+
 def collect(
-    folder: Path, vendored: set[Path], prefix: Path, of_simgrid: Path | None, torch: Path | None
+    folder: Path,
+    vendored: set[Path],
+    prefix: Path,
+    of_simgrid: Path | None,
+    torch: Path | None,
+    *,
+    cuda: Path | None = None,
 ) -> None:
     """Fills `folder` with PACKAGES and a folder for each. A file without a licence is an error."""
     folder.mkdir(exist_ok=True)
@@ -41,6 +55,8 @@ def collect(
             f"simgrid {simgrid.VERSION}: LGPL-2.1-only; source: the archive "
             f"simgrid=={simgrid.VERSION} on PyPI"
         )
+    if cuda:
+        lines.append(_collect_cudas(folder / "cuda-cudart", cuda))
     if torch:
         _collect_torchs(folder / "torch", torch)
         lines.append("torch: only code from its headers; see torch/")
