@@ -29,10 +29,10 @@ constexpr double kMsPerTurn = 1;
 // At 1 bit, some ordinary programs fall behind one worker (docs/benchmarks.md).
 constexpr int kWidthsOfAuto[] = {8, 4, 3, 2};
 
-// The bytes that encoding and decoding move for each parameter, or the host's time in such bytes.
-constexpr double kBytesOfCodec = 315;
-constexpr double kBytesOfCodecOnHost = 9;
-constexpr double kBitsOfScale = 32.0 / 256;  // for each parameter
+// The time of encoding and decoding, as bytes moved for each parameter. On a GPU it is an estimate.
+constexpr double kBytesOfCodec = 40;
+constexpr double kBytesOfCodecOnHost = 14;
+constexpr double kBitsOfScale = 0.25;  // for each parameter
 
 // What each phase of a quantized bucket takes, whatever its size.
 constexpr double kMsPerBucketPhase = 0.5;

@@ -158,6 +158,7 @@ starling_library(
 starling_library(
     name = "torch_device",
     deps = [
+        "//comm:block_kernels",
         "//comm:blockwise_compressor",
         "//comm:compressor_kernels",
         "//core:buffer",
@@ -216,6 +217,7 @@ starling_library(
         ":python_calls",
         ":torch_communicator",
         ":torch_device",
+        "//comm:block_layout",
         "//comm:two_stage_all_reduce",
         "//core:plugin_table",
         "//core:registry",
@@ -272,6 +274,7 @@ starling_library(
         ":loop_worker",
         ":method",
         ":python_calls",
+        "//comm:block_layout",
         "//core:status",
         "//core/ops:host_threads",
         "//experiments/recipes",

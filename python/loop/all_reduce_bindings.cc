@@ -1,4 +1,4 @@
-// Python bindings of the compressor hadamard and of the all-reduce on it, for DDP's hooks
+// Python bindings of the blockwise compressors and of the all-reduce on them, for DDP's hooks
 // (starling/_ddp/_quantized.py).
 #include <pybind11/stl.h>
 
@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "comm/block_layout.h"
 #include "comm/two_stage_all_reduce.h"
 #include "core/plugin_table.h"
 #include "core/random/random.h"
@@ -28,7 +29,6 @@ namespace {
 namespace py = pybind11;
 
 using PythonBuffer = std::tuple<uintptr_t, int64_t, std::string>;  // as from ToPython
-using PythonRanges = std::vector<std::pair<int64_t, int64_t>>;
 
 Buffer FromPython(const PythonBuffer& given, Place place) {
   const auto& [address, count, name] = given;
@@ -38,47 +38,68 @@ Buffer FromPython(const PythonBuffer& given, Place place) {
   throw py::type_error(name + " cannot be quantized");
 }
 
-std::vector<Range> FromPython(const PythonRanges& given) {
-  std::vector<Range> ranges;
-  ranges.reserve(given.size());
-  for (const auto& [offset, count] : given) ranges.push_back({offset, count});
-  return ranges;
-}
-
-uint64_t SignsOfSeed(uint64_t seed) { return StreamKey(seed, Purpose::kCompression, 0, 0); }
-
-std::vector<Range> ConsecutiveTensors(const std::vector<int64_t>& sizes) {
-  std::vector<Range> tensors;
-  tensors.reserve(sizes.size());
-  int64_t offset = 0;
-  for (const int64_t size : sizes) {
-    tensors.push_back({offset, size});
-    offset += size;
+// Undoes NumbersOfRuns.
+std::vector<BlockRun> RunsFromNumbers(const std::vector<int64_t>& numbers) {
+  constexpr size_t kNumbersPerRun = sizeof(BlockRun) / sizeof(int64_t);
+  std::vector<BlockRun> runs;
+  for (size_t i = 0; i + kNumbersPerRun <= numbers.size(); i += kNumbersPerRun) {
+    const int64_t* const n = &numbers[i];
+    runs.push_back({{n[0], n[1], n[2]}, {n[3], n[4]}, {n[5], n[6]}, {n[7], n[8]}});
   }
-  return tensors;
+  return runs;
 }
 
-absl::StatusOr<PluginRef> HadamardWith(int bits) {
+// Returns a buffer on the host that ends with the last of `runs`.
+Buffer ValuesOfRuns(const std::vector<BlockRun>& runs, uintptr_t address, int type) {
+  const int64_t count = runs.empty() ? 0 : runs.back().tensor.offset + runs.back().tensor.count();
+  return {MemoryAt(address), count, static_cast<DType>(type), Place::kHost};
+}
+
+Buffer MessageOfRuns(const std::vector<BlockRun>& runs, uintptr_t address) {
+  const int64_t bytes = runs.empty() ? 0 : runs.back().bytes.offset + runs.back().bytes.count;
+  return {MemoryAt(address), bytes, DType::kByte, Place::kHost};
+}
+
+std::pair<uint32_t, uint32_t> SignsOfSeed(uint64_t seed) {
+  const uint64_t stream = StreamKey(seed, Purpose::kCompression, 0, 0);
+  return {static_cast<uint32_t>(stream), static_cast<uint32_t>(stream >> 32)};
+}
+
+// The tensors of a flat buffer. Without offsets they follow each other.
+struct FlatTensors {
+  FlatTensors(const std::vector<std::vector<int64_t>>& shapes,
+              const std::vector<int64_t>& offsets) {
+    int64_t end = 0;
+    for (const std::vector<int64_t>& shape : shapes) {
+      matrices.push_back(AsMatrix(offsets.empty() ? end : offsets.at(matrices.size()), shape));
+      end += matrices.back().count();
+    }
+  }
+
+  std::vector<FlatMatrix> matrices;
+};
+
+absl::StatusOr<PluginRef> CompressorWithBits(const std::string& name, int bits) {
   PluginRef ref;
-  ref.set_name("hadamard");
-  ASSIGN_OR_RETURN(const PluginInfo* info,
-                   PluginTable::Global().Get(Compressor::kKind, ref.name()));
+  ref.set_name(name);
+  ASSIGN_OR_RETURN(const PluginInfo* info, PluginTable::Global().Get(Compressor::kKind, name));
   const std::unique_ptr<google::protobuf::Message> config(info->default_config->New());
   CHECK(google::protobuf::TextFormat::ParseFromString(absl::StrCat("bits: ", bits), config.get()));
   ref.mutable_config()->PackFrom(*config);
   return ref;
 }
 
-// The compressor hadamard, with its twin in torch's operations if it is for a GPU.
+// A built-in blockwise compressor, with its kernels if it is for a GPU.
 class ScriptCodec {
  public:
-  ScriptCodec(int bits, bool on_gpu) : place_(on_gpu ? Place::kDevice : Place::kHost) {
-    const PluginRef ref = ValueOrRaise(HadamardWith(bits));
+  ScriptCodec(const std::string& name, int bits, bool on_gpu)
+      : place_(on_gpu ? Place::kDevice : Place::kHost) {
+    const PluginRef ref = ValueOrRaise(CompressorWithBits(name, bits));
     compressor_ = ValueOrRaise(Registry<Compressor>::Global().Create(ref, {}));
     if (!on_gpu) return;
     InEngine([&] {
       RETURN_IF_ERROR(UseDeviceOfScript());
-      kernels_ = TorchKernelsOf(ref);
+      kernels_ = TorchKernelsOf(ref, *compressor_);
       return absl::OkStatus();
     });
   }
@@ -87,45 +108,43 @@ class ScriptCodec {
   const BlockwiseCompressor* on_host() const { return TwoStageCompressor(compressor_.get(), 0); }
   const BlockCodec* kernels() const { return dynamic_cast<const BlockCodec*>(kernels_.get()); }
 
-  int64_t Bytes(const PythonRanges& tensors, bool is_float64) const {
-    TensorInfo tensor;
-    int64_t bytes = 0;
-    for (const auto& [offset, count] : tensors) {
-      tensor.count = count;
-      bytes += compressor_->Bytes(tensor, is_float64 ? DType::kF64 : DType::kF32);
-    }
-    return bytes;
+  int64_t Bytes(const FlatTensors& tensors, bool is_float64) const {
+    return BlockLayout(on_host(), tensors.matrices, is_float64 ? DType::kF64 : DType::kF32).bytes();
   }
 
-  void Encode(const PythonRanges& tensors, const PythonBuffer& values, uint64_t seed,
-              const PythonBuffer& message) const {
-    const Buffer from = FromPython(values, place_);
-    const Buffer to = FromPython(message, place_);
+  std::vector<int64_t> Runs(const FlatTensors& tensors) const {
+    const BlockLayout layout(on_host(), tensors.matrices, DType::kF32);
+    return NumbersOfRuns(layout.RunsIn({0, layout.bytes()}));
+  }
+
+  // These two take addresses on the host.
+  void Encode(const std::vector<int64_t>& numbers, uintptr_t values, int type, uint64_t shared,
+              uintptr_t message) const {
+    const std::vector<BlockRun> runs = RunsFromNumbers(numbers);
     InEngine([&] {
-      codec().EncodeBlocks(FromPython(tensors), from, SignsOfSeed(seed), to);
+      on_host()->EncodeBlocks(runs, ValuesOfRuns(runs, values, type), shared,
+                              MessageOfRuns(runs, message));
       return absl::OkStatus();
     });
   }
 
-  void Decode(const PythonRanges& tensors,
-              const std::vector<std::pair<double, PythonBuffer>>& messages, uint64_t seed,
-              const PythonBuffer& out) const {
+  void Decode(const std::vector<int64_t>& numbers,
+              const std::vector<std::pair<double, uintptr_t>>& messages, uint64_t shared, bool adds,
+              uintptr_t out, int type) const {
+    const std::vector<BlockRun> runs = RunsFromNumbers(numbers);
     std::vector<Source> sources;
     sources.reserve(messages.size());
     for (const auto& [weight, message] : messages) {
-      sources.push_back({weight, FromPython(message, place_)});
+      sources.push_back({weight, MessageOfRuns(runs, message)});
     }
-    const Buffer to = FromPython(out, place_);
     InEngine([&] {
       const bool is_whole =
-          codec().DecodeBlocks(FromPython(tensors), sources, SignsOfSeed(seed), to);
+          on_host()->DecodeBlocks(runs, sources, shared, adds, ValuesOfRuns(runs, out, type));
       return is_whole ? absl::OkStatus() : absl::DataLossError("a message was damaged on its way");
     });
   }
 
  private:
-  const BlockCodec& codec() const { return kernels() != nullptr ? *kernels() : *on_host(); }
-
   const Place place_;
   std::unique_ptr<Compressor> compressor_;
   std::unique_ptr<CompressorKernels> kernels_;
@@ -146,16 +165,21 @@ class ScriptAllReduce {
         comm_(rank, static_cast<int>(node_of_rank.size()), codec.place(), transport_.get()),
         all_reduce_(&comm_, NodesOfAll(node_of_rank), {codec.on_host(), codec.kernels(), seed}) {}
 
-  void Begin(int64_t step, int pass, double weight, int index, const std::vector<int64_t>& sizes,
+  void Begin(int64_t step, int pass, double weight, int index, const FlatTensors& tensors,
              const PythonBuffer& values) {
     const Buffer bucket = FromPython(values, comm_.place());
     InEngine([&] {
-      return all_reduce_.Begin({step, pass, weight}, index, ConsecutiveTensors(sizes), bucket);
+      return all_reduce_.Begin({step, pass, weight}, index, tensors.matrices, bucket);
     });
   }
 
   void Finish() {
     InEngine([&] { return all_reduce_.Finish(); });
+  }
+
+  void RepeatSum(int index, const PythonBuffer& out) {
+    const Buffer sum = FromPython(out, comm_.place());
+    InEngine([&] { return all_reduce_.RepeatSum(index, sum); });
   }
 
   int64_t bytes_sent() const { return comm_.bytes_sent(Traffic::kTraining); }
@@ -169,9 +193,14 @@ class ScriptAllReduce {
 }  // namespace
 
 STARLING_BINDINGS(module) {
-  py::class_<ScriptCodec>(module, "HadamardCodec")
-      .def(py::init<int, bool>())
+  module.def("signs_of_seed", SignsOfSeed);
+  py::class_<FlatTensors>(module, "FlatTensors")
+      .def(py::init<const std::vector<std::vector<int64_t>>&, const std::vector<int64_t>&>(),
+           py::arg("shapes"), py::arg("offsets") = std::vector<int64_t>());
+  py::class_<ScriptCodec>(module, "BlockCodec")
+      .def(py::init<const std::string&, int, bool>())
       .def("bytes", &ScriptCodec::Bytes)
+      .def("runs", &ScriptCodec::Runs)
       .def("encode", &ScriptCodec::Encode)
       .def("decode", &ScriptCodec::Decode);
   py::class_<ScriptAllReduce>(module, "TwoStageAllReduce")
@@ -179,6 +208,7 @@ STARLING_BINDINGS(module) {
            py::keep_alive<1, 2>())
       .def("begin", &ScriptAllReduce::Begin)
       .def("finish", &ScriptAllReduce::Finish)
+      .def("repeat_sum", &ScriptAllReduce::RepeatSum)
       .def("bytes_sent", &ScriptAllReduce::bytes_sent);
 }
 

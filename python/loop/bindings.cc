@@ -16,6 +16,7 @@
 #include <utility>
 #include <vector>
 
+#include "comm/block_layout.h"
 #include "core/ops/host_threads.h"
 #include "core/status.h"
 #include "experiments/recipes/recipes.h"
@@ -112,13 +113,16 @@ int64_t MessageBytes(const LoopPlan& plan) {
 py::dict FactsOf(const LoopPlan& plan) {
   std::vector<int64_t> offsets;
   std::vector<int64_t> sizes;
+  std::vector<int64_t> rows;
   std::vector<int64_t> bucket_ends;
   offsets.reserve(plan.layout.tensors.size());
   sizes.reserve(plan.layout.tensors.size());
+  rows.reserve(plan.layout.tensors.size());
   bucket_ends.reserve(plan.layout.buckets.size());
   for (const TensorInfo& tensor : plan.layout.tensors) {
     offsets.push_back(tensor.offset);
     sizes.push_back(tensor.count);
+    rows.push_back(AsMatrix(0, tensor).rows);
   }
   for (const Range& bucket : plan.layout.buckets)
     bucket_ends.push_back(bucket.offset + bucket.count);
@@ -128,6 +132,7 @@ py::dict FactsOf(const LoopPlan& plan) {
   facts["replaced_optimizer"] = plan.replaced_optimizer;
   facts["offsets"] = offsets;
   facts["sizes"] = sizes;
+  facts["matrix_rows"] = rows;
   facts["bucket_ends"] = bucket_ends;
   facts["lrs"] = plan.lrs;
   facts["subgroups"] = plan.subgroups;
@@ -257,6 +262,10 @@ STARLING_BINDINGS(module) {
       .def("check_same_method", [](const LoopPlan& plan, const std::string& saved) {
         std::set<std::string> ignored;
         if (plan.replicated) ignored.insert("mixing.precision");
+        // Without error feedback, an all-reduce keeps nothing of its compressor.
+        if (plan.config.algorithm().name() == "allreduce" && plan.config.mixing().memory() == 0) {
+          ignored.insert("mixing.compressor.name");
+        }
         if (plan.topology_follows_nodes) ignored.insert("topology.name");
         if (plan.has_overlap_control) {
           ignored = {"mixing.every_steps", "mixing.memory", "algorithm.config.delay"};

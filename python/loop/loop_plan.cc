@@ -218,7 +218,7 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
       request.may_defer && plan->replicated && config.train().grad_clip_norm() == 0;
   plan->may_send_x = request.may_send_x;
   if (plan->on_gpu && plan->compressor != nullptr) {
-    plan->kernels = TorchKernelsOf(plan->compressor_config);
+    plan->kernels = TorchKernelsOf(plan->compressor_config, *plan->compressor);
     if (plan->kernels == nullptr) {
       plan->notes.emplace_back(
           "mixing.compressor is not built in, so it runs on the CPU, and each exchange copies the "

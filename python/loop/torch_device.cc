@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "comm/block_kernels.h"
 #include "comm/blockwise_compressor.h"
 #include "core/device/device.h"
 #include "core/device/extensions.h"
@@ -189,21 +190,22 @@ class OneBitTorchKernels final : public TorchKernels, public KernelsAcrossTensor
   const std::string add_decoded_tensors_;
 };
 
-// Adds the operations of hadamard on blocks (starling/_base/gpu/_hadamard.py).
-class HadamardTorchKernels final : public TorchKernels, public BlockCodec {
+// The operations of a compressor on runs of blocks (starling/_base/gpu/_blockwise.py).
+class BlockwiseTorchKernels final : public BlockKernels {
  public:
-  explicit HadamardTorchKernels(const std::string& config)
-      : TorchKernels(config),
+  BlockwiseTorchKernels(const BlockwiseCompressor* on_host, const std::string& config)
+      : BlockKernels(on_host),
         encode_blocks_("encode_blocks " + config),
         decode_blocks_("decode_blocks " + config) {}
 
-  void EncodeBlocks(absl::Span<const Range> tensors, Buffer values, uint64_t shared,
+  void EncodeBlocks(absl::Span<const BlockRun> runs, Buffer values, uint64_t shared,
                     Buffer message) const override {
-    torch.run(encode_blocks_.c_str(), TensorsAndStream(tensors, shared), {values, message});
+    torch.run(encode_blocks_.c_str(), RunsAndStream(runs, shared), {values, message});
   }
-  bool DecodeBlocks(absl::Span<const Range> tensors, absl::Span<const Source> messages,
-                    uint64_t shared, Buffer out) const override {
-    std::vector<double> numbers = TensorsAndStream(tensors, shared);
+  bool DecodeBlocks(absl::Span<const BlockRun> runs, absl::Span<const Source> messages,
+                    uint64_t shared, bool adds, Buffer out) const override {
+    std::vector<double> numbers = RunsAndStream(runs, shared);
+    numbers.push_back(adds ? 1 : 0);
     std::vector<Buffer> buffers = {out};
     for (const Source& message : messages) {
       numbers.push_back(message.weight);
@@ -214,8 +216,9 @@ class HadamardTorchKernels final : public TorchKernels, public BlockCodec {
   }
 
  private:
-  static std::vector<double> TensorsAndStream(absl::Span<const Range> tensors, uint64_t stream) {
-    std::vector<double> numbers = OffsetsAndCounts(tensors);
+  static std::vector<double> RunsAndStream(absl::Span<const BlockRun> runs, uint64_t stream) {
+    const std::vector<int64_t> of_runs = NumbersOfRuns(runs);
+    std::vector<double> numbers(of_runs.begin(), of_runs.end());
     numbers.push_back(static_cast<uint32_t>(stream));
     numbers.push_back(static_cast<uint32_t>(stream >> 32));
     return numbers;
@@ -232,6 +235,17 @@ absl::StatusOr<Device*> TheTorchDevice() {
 
 }  // namespace
 
+std::vector<int64_t> NumbersOfRuns(absl::Span<const BlockRun> runs) {
+  std::vector<int64_t> numbers;
+  for (const auto& [tensor, blocks, elements, bytes] : runs) {
+    numbers.insert(numbers.end(), {tensor.offset, tensor.rows, tensor.columns});
+    for (const Range& range : {blocks, elements, bytes}) {
+      numbers.insert(numbers.end(), {range.offset, range.count});
+    }
+  }
+  return numbers;
+}
+
 absl::Status UseTorchDevice(const TorchOperations& operations) {
   // Not before main: the program shares this library, and must not take this for a GPU of its own.
   if (!HasDeviceLibrary()) {
@@ -243,13 +257,16 @@ absl::Status UseTorchDevice(const TorchOperations& operations) {
       "this package was built with --config=cuda; starling.Optimizer needs one built without it");
 }
 
-std::unique_ptr<CompressorKernels> TorchKernelsOf(const PluginRef& compressor) {
+std::unique_ptr<CompressorKernels> TorchKernelsOf(const PluginRef& compressor,
+                                                  const Compressor& on_host) {
   std::string config;
   const bool is_known = google::protobuf::util::MessageToJsonString(compressor, &config).ok() &&
                         torch.run(("knows " + config).c_str(), {}, {}) != 0;
   if (!is_known) return nullptr;
   if (compressor.name() == "one_bit") return std::make_unique<OneBitTorchKernels>(config);
-  if (compressor.name() == "hadamard") return std::make_unique<HadamardTorchKernels>(config);
+  if (const auto* const blockwise = dynamic_cast<const BlockwiseCompressor*>(&on_host)) {
+    return std::make_unique<BlockwiseTorchKernels>(blockwise, config);
+  }
   return std::make_unique<TorchKernels>(config);
 }
 

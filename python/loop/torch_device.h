@@ -9,6 +9,8 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/types/span.h"
+#include "comm/blockwise_compressor.h"
 #include "comm/compressor_kernels.h"
 #include "core/buffer.h"
 #include "core/config/plugin_ref.pb.h"
@@ -31,8 +33,13 @@ struct TorchOperations {
 absl::Status UseTorchDevice(const TorchOperations& operations);
 
 // Returns a resolved compressor in torch's operations (starling/_base/gpu/_compressors.py), or null
-// if it or one inside it is not built in. The device must be in use.
-std::unique_ptr<CompressorKernels> TorchKernelsOf(const PluginRef& compressor);
+// if it or one inside it is not built in. The device must be in use, and `on_host` must outlive
+// them.
+std::unique_ptr<CompressorKernels> TorchKernelsOf(const PluginRef& compressor,
+                                                  const Compressor& on_host);
+
+// Returns the members of each run in their order, which is how Python holds runs.
+std::vector<int64_t> NumbersOfRuns(absl::Span<const BlockRun> runs);
 
 }  // namespace starling
 

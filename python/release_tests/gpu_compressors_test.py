@@ -11,12 +11,13 @@ import gpus
 import starling
 import torch
 import torch.distributed as dist
-from starling._base.gpu import _compressors, _device
+from starling._base.gpu import _compressors, _device, _hadamard
 from torch import nn
 from workers import flat, groups, net, on, run, train
 
 SHAPES = [(1,), (37,), (12, 20), (9, 2, 7), (3, 701)]
 _compressors._SLAB = _device._CHUNK = 300  # so that these tensors have several
+_hadamard.SLAB = _hadamard.BLOCK
 
 
 def plugin(name, **config):
@@ -128,6 +129,13 @@ class CompressorsTest(unittest.TestCase):
             for device in ("cpu", "cuda")
         )
         self.assertTrue(torch.equal(got.isfinite(), wanted.isfinite()))
+
+    @on(3)
+    def test_tiled_hadamard(self):
+        shapes = [*SHAPES, (40, 150)]
+        for bits, values, memory in (4, with_ties, 0), (2, with_overflows, 0), (8, torch.randn, 1):
+            compressor = plugin("tiled_hadamard", bits=bits)
+            self.compare(compressor, torch.float32, values, 0, shapes=shapes, memory=memory)
 
     def test_a_cpu_and_a_gpu_decode_hadamard_to_the_same_bits(self):
         def work():

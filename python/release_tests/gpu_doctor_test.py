@@ -20,7 +20,7 @@ import gpus
 import faulty_gpus
 import torch
 import torch.distributed as dist
-from starling._base._hadamard_codec import HadamardCodec
+from starling._base.gpu._tile_codec import TileCodec
 from starling._cli import _gpu_doctor
 from starling._cli.doctor import _auto_checks, _partner, _report, _site_run, _sync_timing
 from starling._cli.doctor._loopback import Loopback
@@ -145,12 +145,12 @@ class FaultyGpuTest(unittest.TestCase):
 
     @on(1)
     def test_an_average_that_is_biased_or_differs_between_the_sites(self):
-        encode = HadamardCodec.encode
+        encode = TileCodec.encode
 
-        def encode_double(codec, tensors, values, seed):
-            return encode(codec, tensors, 2 * values, seed)
+        def encode_double(codec, values, seed):
+            return encode(codec, 2 * values, seed)
 
-        with mock.patch.object(HadamardCodec, "encode", encode_double):
+        with mock.patch.object(TileCodec, "encode", encode_double):
             (biased,) = verdicts("compressed_average")
         self.assertRegex(biased, "^failed: .* from the exact average")
         with faulty_gpus.SumsAreOneUnitOff():

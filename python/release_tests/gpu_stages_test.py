@@ -21,16 +21,53 @@ from staged_jobs import (
     flat_gradient,
     load,
     on_nodes_of,
+    printed,
     recipes_of,
     replaying,
     saved,
     started,
     wide_net,
 )
+from starling._base.gpu import _kernels, _tile_codec
 from starling._loop import _stages
 from workers import assert_same, loss, on, train
 
 STEPS = 10
+
+
+class KernelsTest(unittest.TestCase):
+    @on(2)
+    def test_sound_kernels_pass_their_check(self):
+        self.assertEqual(_tile_codec.problem_of(torch.device("cuda", dist.get_rank())), "")
+
+    @on(2)
+    def test_kernels_that_differ_from_the_host_in_one_process_are_not_used(self):
+        decode = _kernels.decode_tiles
+
+        def decode_wrongly(terms, out, *arguments, **options):
+            decode(terms, out, *arguments, **options)
+            if out.is_cuda and dist.get_rank() == 1:
+                out[0] += 1
+
+        on_nodes_of(1)
+        pretend_waits(0.6)
+        with mock.patch.object(_kernels, "decode_tiles", decode_wrongly), printed() as text:
+            loop = started("DataParallel")
+            train(*loop[:2], range(12))
+        self.assertEqual(recipes_of(loop), ["methods/allreduce", "BF16"])
+        words = "will not quantize .* do not give the host's result"
+        self.assertRegex(text.getvalue(), words)
+
+    @on(2)
+    def test_without_kernels_the_recipe_and_the_hook_are_refused_before_a_step(self):
+        with mock.patch.object(_tile_codec, "problem_of", return_value="it has no kernels"):
+            for make in (
+                lambda: started("DataParallel", method="quantized_allreduce"),
+                lambda: started("Optimizer", method="quantized_allreduce", group="process"),
+                lambda: starling.register_quantized_hook(started("DDP").model),
+            ):
+                with self.assertRaisesRegex(starling.ConfigError, "cannot quantize .* no kernels"):
+                    make()
 
 
 class AllReduceTest(unittest.TestCase):

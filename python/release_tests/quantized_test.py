@@ -54,14 +54,14 @@ class MeanTest(unittest.TestCase):
     @on(2)
     def test_the_error_is_that_of_the_width(self):
         model = nn.Linear(5, 3)
-        model.extra = nn.Parameter(torch.zeros(20_000))
+        model.extra = nn.Parameter(torch.zeros(160, 128))
         torch.manual_seed(0)
-        common = torch.randn(20_000)
+        common = torch.randn(160, 128)
         for bits, expected in ERROR_OF_A_STAGE.items():
             ddp = DistributedDataParallel(model)
             starling.register_quantized_hook(ddp, bits)
             model.zero_grad()
-            (loss(ddp, 0) + model.extra.dot(common)).backward()
+            (loss(ddp, 0) + (model.extra * common).sum()).backward()
             error = float((model.extra.grad - common).norm() / common.norm())
             self.assertAlmostEqual(error / expected, 1, delta=0.05)
             del ddp
@@ -83,7 +83,7 @@ class MeanTest(unittest.TestCase):
         on_nodes(0, 0, 1, 1)
         model = starling.DataParallel(nn.Linear(256, 256, bias=False), method=f"methods/{RECIPE}")
         model(torch.ones(256)).sum().backward()
-        message = 256 * 132
+        message = 256 * 132 + 4 * (4 + 128 + 128)
         self.assertEqual(model.bytes_sent, 4 * 256 * 256 / 2 + message / 2 + message)
 
     @on(3)

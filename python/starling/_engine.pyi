@@ -166,32 +166,49 @@ class LoopMembers:
     def history(self) -> list[dict[str, object]]: ...
     def leave(self, waits: bool) -> None: ...
 
-class HadamardCodec:
-    """The compressor hadamard. Each tensor is an offset and a size."""
+def signs_of_seed(seed: int) -> tuple[int, int]: ...
 
-    def __init__(self, bits: int, on_gpu: bool) -> None: ...
-    def bytes(self, tensors: Sequence[tuple[int, int]], is_float64: bool) -> int: ...
+class FlatTensors:
+    """The tensors of a flat buffer. Without offsets they follow each other."""
+
+    def __init__(self, shapes: Sequence[Sequence[int]], offsets: Sequence[int] = ()) -> None: ...
+
+class BlockCodec:
+    """A compressor of comm/blockwise_compressor.h. It encodes and decodes on the host."""
+
+    def __init__(self, name: str, bits: int, on_gpu: bool) -> None: ...
+    def bytes(self, tensors: FlatTensors, is_float64: bool) -> int: ...
+    def runs(self, tensors: FlatTensors) -> list[int]: ...
     def encode(
-        self, tensors: Sequence[tuple[int, int]], values: _Buffer, seed: int, message: _Buffer
+        self, runs: Sequence[int], values: int, dtype: int, shared: int, message: int
     ) -> None: ...
     def decode(
         self,
-        tensors: Sequence[tuple[int, int]],
-        messages: Sequence[tuple[float, _Buffer]],
-        seed: int,
-        out: _Buffer,
+        runs: Sequence[int],
+        messages: Sequence[tuple[float, int]],
+        shared: int,
+        adds: bool,
+        out: int,
+        dtype: int,
     ) -> None: ...
 
 class TwoStageAllReduce:
     """That of comm/two_stage_all_reduce.h. The caller keeps `transport` alive."""
 
     def __init__(
-        self, codec: HadamardCodec, transport: object, node_of_rank: list[int], rank: int, seed: int
+        self, codec: BlockCodec, transport: object, node_of_rank: list[int], rank: int, seed: int
     ) -> None: ...
     def begin(
-        self, step: int, number: int, weight: float, index: int, sizes: list[int], values: _Buffer
+        self,
+        step: int,
+        number: int,
+        weight: float,
+        index: int,
+        tensors: FlatTensors,
+        values: _Buffer,
     ) -> None: ...
     def finish(self) -> None: ...
+    def repeat_sum(self, index: int, out: _Buffer) -> None: ...
     def bytes_sent(self) -> int: ...
 
 class IntervalChoice:

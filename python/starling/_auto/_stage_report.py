@@ -78,6 +78,14 @@ class StageReport:
             self._obstacle = obstacle
             self._tell([f"auto will make no local steps, which this script rules out: {obstacle}."])
 
+    def tell_no_kernels(self, problem: str) -> None:
+        self._tell([f"auto will not quantize gradients, because {problem}."])
+
+    def tell_exact_for(self, optimizer: str, step: int) -> None:
+        self._tell(
+            [f"{optimizer} needs exact gradients, so none are quantized from step {step} on."]
+        )
+
     def tell_change(
         self,
         running: _engine.MethodPrediction,

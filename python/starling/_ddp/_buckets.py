@@ -1,29 +1,42 @@
 """Keeps what a communication hook derives from DDP's buckets, which seldom change."""
 
+import math
 from typing import NamedTuple
 
 import torch
 import torch.distributed as dist
+
+from starling import _engine
 
 
 class Bucket(NamedTuple):
     """One of DDP's buckets."""
 
     gradients: torch.Tensor
-    sizes: list[int]  # of its tensors
+    sizes: dict[int, int]  # of its tensors, by the id of their parameters
+    tensors: _engine.FlatTensors
     # What the hook returns. It is complete from the start, since DDP reads the gradients only after
     # the hook of the last bucket, which waits for all means.
     mean: "torch.futures.Future[torch.Tensor]"
 
 
+def _shape_in_memory(parameter: torch.Tensor) -> list[int]:
+    """DDP gives a gradient the strides of its parameter, such as those of channels_last."""
+    axes = sorted(range(parameter.dim()), key=parameter.stride, reverse=True)
+    is_dense = parameter.detach().permute(axes).is_contiguous()
+    return [parameter.shape[axis] for axis in axes] if is_dense else [*parameter.shape]
+
+
 def _describe(bucket: dist.GradBucket) -> Bucket:
     gradients = bucket.buffer()
-    sizes = [parameter.numel() for parameter in bucket.parameters()]
-    if sum(sizes) != gradients.numel():  # It has both parts of complex numbers.
-        sizes = [2 * size for size in sizes]
+    parameters = bucket.parameters()
+    shapes = [*map(_shape_in_memory, parameters)]
+    if sum(map(math.prod, shapes)) != gradients.numel():  # It has both parts of complex numbers.
+        shapes = [[*shape[:-1], 2 * math.prod(shape[-1:])] for shape in shapes]
+    sizes = dict(zip(map(id, parameters), map(math.prod, shapes), strict=True))
     mean: torch.futures.Future[torch.Tensor] = torch.futures.Future()
     mean.set_result(gradients)
-    return Bucket(gradients, sizes, mean)
+    return Bucket(gradients, sizes, _engine.FlatTensors(shapes), mean)
 
 
 class BucketCache:

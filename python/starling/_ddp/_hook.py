@@ -10,7 +10,14 @@ import torch.distributed as dist
 from starling._comm._communicator import Call
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._ddp._buckets import Bucket, BucketCache
-from starling._ddp._quantized import BackwardPass, Messages, QuantizedAllReduce, RankPlacement
+from starling._ddp._compression_meter import CompressionMeter
+from starling._ddp._quantized import (
+    BackwardPass,
+    Codec,
+    Messages,
+    QuantizedAllReduce,
+    RankPlacement,
+)
 from starling._ddp._wait_meter import WaitMeter
 from starling._method.engine._session import Session
 from starling._model._hooks import not_compiled
@@ -38,6 +45,9 @@ class _StepTransport:
         with self.waiting():
             self._comm.wait_in_step(handle)
 
+    def all_reduce(self, values: torch.Tensor) -> None:
+        self.wait(self._comm.start_step_sum(values))
+
     def waiting(self) -> contextlib.AbstractContextManager[None]:
         return contextlib.nullcontext() if self.meter is None else self.meter.waiting()
 
@@ -56,6 +66,7 @@ class GradientHook:
         self.passes = 0  # the backward passes that it has averaged
         self._bytes_sent = 0  # apart from those of `_quantized`
         self.is_in_pass = False
+        self.compression = CompressionMeter()
         self._cache = BucketCache()
         self._session = session
         self._sends_bfloat16 = False
@@ -72,10 +83,10 @@ class GradientHook:
     def set_bfloat16(self, sends_bfloat16: bool) -> None:
         self._sends_bfloat16 = sends_bfloat16
 
-    def quantize(self, bits: int, placement: RankPlacement, seed: int) -> None:
-        if self._quantized is None or self._quantized.bits != bits:
+    def quantize(self, codec: Codec, placement: RankPlacement, seed: int) -> None:
+        if self._quantized is None or self._quantized.codec != codec:
             self.stop_quantizing()
-            self._quantized = QuantizedAllReduce(bits, self._transport, placement, seed)
+            self._quantized = QuantizedAllReduce(codec, self._transport, placement, seed)
 
     def stop_quantizing(self) -> None:
         self._bytes_sent = self.bytes_sent
@@ -142,30 +153,42 @@ class GradientHook:
                     self._quantized.release_buckets()
                 raise
 
+    def _ring_bytes(self, values: torch.Tensor) -> int:
+        """Returns what a ring all-reduce sends from each process, and so from each node."""
+        return 0 if values.is_sparse else 2 * (self.processes - 1) * values.nbytes // self.processes
+
     def _send(self, bucket: Bucket) -> None:
         gradients = bucket.gradients
+        exact_bytes = self._ring_bytes(gradients)
         if self._quantized is not None and not gradients.is_sparse:
-            self._quantized.start(bucket, self._pass, self._divisor)
+            self.compression.add_bucket(gradients, self._quantized.node_bytes(bucket), exact_bytes)
+            self._quantized.start(bucket, self._pass, self._divisor, self._pass.number > 0)
             return
+        is_narrowed = self._sends_bfloat16 and gradients.element_size() > 2 and exact_bytes > 0
+        if is_narrowed:
+            narrow_bytes = 2 * exact_bytes / gradients.element_size()
+            self.compression.add_bucket(gradients, narrow_bytes, exact_bytes)
         gradients.mul_(1 / self._divisor)  # A division would not give DDP's bits.
-        sent = gradients
-        if self._sends_bfloat16 and gradients.element_size() > 2 and not gradients.is_sparse:
-            sent = gradients.bfloat16()
+        sent = gradients.bfloat16() if is_narrowed else gradients
         self._sums.append(_Sum(gradients, sent, self.comm.start_step_sum(sent)))
-        if not sent.is_sparse:
-            self._bytes_sent += 2 * (self.processes - 1) * sent.nbytes // self.processes
+        self._bytes_sent += self._ring_bytes(sent)
 
     def _receive(self) -> None:
         """On a GPU it holds up only the stream, for which the end of the backward pass waits."""
         sums = self._sums
         self._sums = []
         self.is_in_pass = False
+        handles = [one.handle for one in sums]
+        if (sample := self.compression.take_sample()) is not None:
+            handles.append(self.comm.start_step_sum(sample))
         if self._quantized is not None:
             self._quantized.finish()
         with self._transport.waiting():
-            self.comm.wait_for_step([one.handle for one in sums])
+            self.comm.wait_for_step(handles)
         for gradients, sent, _ in sums:
             if sent is not gradients:
                 gradients.copy_(sent)
+        if self._quantized is not None or self._sends_bfloat16:
+            self.compression.end_pass(sample, self._divisor)
         self.passes += 1
         self._pass = BackwardPass(self._pass.step, self._pass.number + 1)

@@ -1,20 +1,31 @@
 """The quantized all-reduce as a communication hook of a DDP that Starling has not made."""
 
+import functools
 import itertools
+import weakref
 from typing import TypeVar
 
 import torch
 import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
+from torch.optim.optimizer import register_optimizer_step_pre_hook
 
 from starling._base import _torch_internals
 from starling._base._errors import ConfigError
 from starling._base.gpu import _device
 from starling._comm import _gloo_threads, _nodes
 from starling._ddp._buckets import BucketCache
-from starling._ddp._quantized import BackwardPass, Messages, QuantizedAllReduce, RankPlacement
+from starling._ddp._quantized import (
+    BackwardPass,
+    Codec,
+    Messages,
+    QuantizedAllReduce,
+    RankPlacement,
+    needs_exact_gradients,
+)
 from starling._method.plan._stages import WIDTHS
 from starling._model._hooks import not_compiled
+from starling._model._wrapper_optimizers import parameters_of
 
 _T = TypeVar("_T")
 _TAG = 0x57A2  # It keeps gloo from matching the script's own messages with ours.
@@ -51,27 +62,58 @@ class _GroupTransport:
         for work in self._works.pop(handle):
             work.wait()
 
+    def all_reduce(self, values: torch.Tensor) -> None:
+        dist.all_reduce(values, group=self._group)
+
 
 class _PlainHook:
     """The state of `average`."""
 
-    def __init__(self, group: "dist.ProcessGroup", all_reduce: QuantizedAllReduce) -> None:
-        self._group = group
+    def __init__(self, model: DistributedDataParallel, all_reduce: QuantizedAllReduce) -> None:
+        self._model = weakref.ref(model)  # The collector cannot see into DDP's reducer.
+        self._parameter_ids = {*map(id, model.parameters())}
+        self._group = model.process_group
         self._all_reduce = all_reduce
+        self._is_exact = False
         self._passes = 0
+        self._passes_at_step = 0
         self._cache = BucketCache()
+
+    def note_step(self, optimizer: torch.optim.Optimizer) -> None:
+        if self._parameter_ids.isdisjoint(map(id, parameters_of(optimizer))):
+            return
+        self._is_exact |= needs_exact_gradients(optimizer)
+        # Inside join() some processes make no steps, and all must agree on a step's first pass.
+        if (model := self._model()) is not None and not _torch_internals.is_in_join(model):
+            self._passes_at_step = self._passes
 
     @not_compiled
     def average(self, bucket: dist.GradBucket) -> torch.futures.Future[torch.Tensor]:
         found = self._cache.find(bucket)
-        if found.gradients.is_sparse:
-            dist.all_reduce(found.gradients.div_(self._group.size()), group=self._group)
+        processes = self._group.size()
+        if found.gradients.is_sparse or self._is_exact:
+            dist.all_reduce(found.gradients.div_(processes), group=self._group)
         else:
-            self._all_reduce.start(found, BackwardPass(self._passes, 0), self._group.size())
+            is_further_pass = self._passes > self._passes_at_step
+            self._all_reduce.start(found, BackwardPass(self._passes, 0), processes, is_further_pass)
         if bucket.is_last():
             self._all_reduce.finish()
             self._passes += 1
         return found.mean
+
+
+@functools.cache
+def _hooks_of_process() -> weakref.WeakSet[_PlainHook]:
+    """Returns the hooks that are told of every optimizer's step."""
+    hooks: weakref.WeakSet[_PlainHook] = weakref.WeakSet()
+
+    @not_compiled
+    def before_step(optimizer: torch.optim.Optimizer, *_: object) -> None:
+        for hook in hooks:
+            hook.note_step(optimizer)
+
+    register_optimizer_step_pre_hook(before_step)
+    return hooks
 
 
 def _gather(value: _T, group: "dist.ProcessGroup", device: torch.device) -> list[_T]:
@@ -85,7 +127,7 @@ def register_quantized_hook(model: DistributedDataParallel, bits: int = 4, seed:
     """Makes a DDP send its gradients between nodes in a few bits each. All processes call it.
 
     Inside a node the sum is exact, unless the job has only one node. All processes get the same
-    mean, and nothing needs to be saved. Sparse gradients are sent exactly.
+    mean, and nothing needs to be saved. Sparse gradients, and those for LBFGS, are sent exactly.
 
     Args:
         model: A DistributedDataParallel that has no communication hook yet.
@@ -115,5 +157,7 @@ def register_quantized_hook(model: DistributedDataParallel, bits: int = 4, seed:
     nodes = _nodes.ranks_by_node(dict(enumerate(places)))
     placement = RankPlacement(group.rank(), _nodes.index_by_rank(nodes), device)
     transport = _GroupTransport(group, is_gloo=library == "gloo")
-    all_reduce = QuantizedAllReduce(bits, transport, placement, seed % 2**64)
-    model.register_comm_hook(_PlainHook(group, all_reduce), _PlainHook.average)
+    all_reduce = QuantizedAllReduce(Codec(bits), transport, placement, seed % 2**64)
+    hook = _PlainHook(model, all_reduce)
+    model.register_comm_hook(hook, _PlainHook.average)
+    _hooks_of_process().add(hook)

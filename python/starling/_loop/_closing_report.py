@@ -3,6 +3,7 @@
 from typing import NamedTuple
 
 from starling._auto._report import print_message
+from starling._ddp._compression_meter import Compression
 from starling._method._step_clock import StepClock
 from starling._method.engine._session import Session
 
@@ -61,7 +62,20 @@ def _describe_models(distance: float | None) -> str:
     return f"Its relative consensus distance at the last average was {distance:.2g}."
 
 
-def print_report(measured: RunMetrics, session: Session) -> None:
+def _describe_compression(compression: Compression) -> list[str]:
+    sent, exact, error = compression
+    sentences = [
+        f"Compressed all-reduce has sent {_size(sent)} from each node, where exact all-reduce "
+        f"would have sent {_size(exact)}."
+    ]
+    if error is not None:
+        sentences.append(
+            f"The relative error of a sample of its gradients was {100 * error:.2g} %."
+        )
+    return sentences
+
+
+def print_report(measured: RunMetrics, compression: Compression | None, session: Session) -> None:
     is_site = session.options.site is not None
     who = session.name_of(session.plan.worker) if is_site else f"rank {session.mesh.rank}"
     peers = "sites" if is_site else "nodes"
@@ -73,5 +87,7 @@ def print_report(measured: RunMetrics, session: Session) -> None:
         if measured.bytes_between_nodes:
             per_step = _size(measured.bytes_between_nodes / measured.steps)
             sentences.append(f"It has sent {per_step} per step to other {peers}.")
+        if compression is not None:
+            sentences += _describe_compression(compression)
         sentences.append(_describe_models(measured.distance_to_average))
     print_message(sentences)

@@ -71,6 +71,8 @@ def metrics(trainings: Trainings) -> dict[str, float]:
     own: dict[str, float] = {"members": len(members(trainings)), "bytes_sent": trainings.bytes_sent}
     if measured := trainings.measured():
         own |= measured.as_metrics()
+    if trainings.stages is not None and (compression := trainings.stages.compression):
+        own |= {name: value for name, value in compression._asdict().items() if value is not None}
     return trainings.session.membership.metrics() | own | by_worker(trainings).as_metrics()
 
 

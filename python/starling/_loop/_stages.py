@@ -18,13 +18,15 @@ from starling._auto._stage_choice import (
 )
 from starling._auto._stage_report import StageReport
 from starling._base._step_times import StepTimes
+from starling._base.gpu import _kernels, _tile_codec
 from starling._checkpoints._saved_state import STAGES
 from starling._comm import _node_group, _nodes
 from starling._comm._communicator import Call
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._comm._worker_mesh import WorkerMesh
+from starling._ddp._compression_meter import Compression, CompressionMeter
 from starling._ddp._hook import GradientHook
-from starling._ddp._quantized import RankPlacement
+from starling._ddp._quantized import Codec, RankPlacement, needs_exact_gradients
 from starling._ddp._replicas import Replicas
 from starling._ddp._wait_meter import WaitMeter
 from starling._method.engine._session import Session
@@ -58,6 +60,7 @@ class Stages:
         self.wrappers = [wrapper]
         self.base = base  # of the first wrapper
         self.hooks: list[GradientHook] = []  # of the wrappers
+        self._compression: dict[CompressionMeter, None] = {}  # of all hooks so far, in order
         self.entries = [Stage(0, Method.EXACT)]
         self.stays = True  # with all-reduce in the next step
         self._device = base.parameters.device
@@ -78,6 +81,8 @@ class Stages:
         self._report = StageReport(base.mesh.workers, str(asked.method), base.mesh.is_first)
         self._chooser = StageChooser(base.mesh.workers, self._report)
         self._connect_job(wrapper)
+        if self._device.type != "cpu" and asked.is_auto and not self.is_on_one_machine:
+            self._try_kernels()
         self._is_link_very_slow = (
             self._recorded is None and not self.is_on_one_machine and self._takes_too_long()
         )
@@ -99,6 +104,17 @@ class Stages:
     def runs_hooks(self) -> bool:
         """Whether all gradients pass through Starling's hook, and not through the script's."""
         return all(replicas.runs_hook for replicas, _ in self.wrappers)
+
+    @property
+    def compression(self) -> Compression | None:
+        return CompressionMeter.total(self._compression)
+
+    def _try_kernels(self) -> None:
+        """Loads them before the first exchange. It is a collective call."""
+        problem = max(self.base.mesh.gather(lambda: _tile_codec.problem_of(self._device)))
+        if problem and not self.is_replayed:
+            self._may_quantize = False
+            self._report.tell_no_kernels(problem)
 
     def _trained(self) -> list[torch.Tensor]:
         found = [one for wrapper in self.wrappers for one in wrapper.replicas.parameters]
@@ -135,6 +151,7 @@ class Stages:
         """Takes over the wrappers of `other`."""
         other.close()
         self.wrappers += other.wrappers
+        self._may_quantize &= other._may_quantize
         self._set_hooks()
 
     def remove(self, replicas: Replicas) -> None:
@@ -152,8 +169,10 @@ class Stages:
         placement = RankPlacement(dist.get_rank(), machine_of_rank, self._device)
         for hook in self.hooks:
             hook.set_bfloat16(method is Method.BFLOAT16)
-            if method is Method.QUANTIZED:
-                hook.quantize(self.current.bits, placement, self.base.facts.seed)
+            self._compression[hook.compression] = None
+            if method is Method.QUANTIZED and self._may_quantize:
+                codec = Codec(self.current.bits, self.current.compressor)
+                hook.quantize(codec, placement, self.base.facts.seed)
             else:
                 hook.stop_quantizing()
         self.restart_meter()
@@ -176,6 +195,8 @@ class Stages:
         """Takes a checkpoint's stages, or those of the history up to `step`."""
         if self._recorded and entries[-1].method is not Method.PROCESSES:
             entries = [one for one in self._recorded if one.at_step <= step] or entries
+        if entries[-1].method is Method.QUANTIZED and not self.is_replayed:
+            entries = self._with_allowed_codec(entries, step)
         has_other_buckets = entries[-1].bucket_mb != self.current.bucket_mb
         self.entries = list(entries)
         if has_other_buckets and self.current.method.is_all_reduce:
@@ -184,15 +205,29 @@ class Stages:
         self.stays = self.current.method.is_all_reduce and not self._is_link_very_slow
         self._set_hooks()
 
+    def _with_allowed_codec(self, entries: list[Stage], step: int) -> list[Stage]:
+        """Ends a quantized stage at `step`, if auto would not choose its compressor."""
+        last = entries[-1]
+        if not self._may_quantize:
+            following = Stage(step, Method.EXACT)
+        elif last.compressor != _kernels.COMPRESSOR:
+            following = last._replace(at_step=step, compressor=_kernels.COMPRESSOR)
+        else:
+            return entries
+        return [*(one for one in entries if one.at_step < step), following]
+
     def _begin(self, stage: Stage) -> None:
         if stage.method is Method.NODES:
             stage = stage._replace(offloads=self._must_offload())
         earlier = [one for one in self.entries if one.at_step < stage.at_step]
         self.restore([*earlier, stage], stage.at_step)
 
-    def note_optimizer(self, optimizer: torch.optim.Optimizer) -> None:
-        """LBFGS takes differences of gradients, which would consist of the codec's noise."""
-        self._may_quantize &= not isinstance(optimizer, torch.optim.LBFGS)
+    def note_optimizer(self, optimizer: torch.optim.Optimizer, step: int) -> None:
+        if self._may_quantize and needs_exact_gradients(optimizer):
+            self._may_quantize = False
+            if self.current.method is Method.QUANTIZED:
+                self._report.tell_exact_for(type(optimizer).__name__, step)
+                self.restore(self.entries, step)
 
     def set_run_steps(self, steps: int) -> None:
         self._run_steps = steps

@@ -112,7 +112,7 @@ class SynchronousTraining:
 
     def watch(self, optimizer: torch.optim.Optimizer) -> None:
         if optimizer not in self._watched and _torch_internals.takes_hooks(optimizer):
-            self.stages.note_optimizer(optimizer)
+            self.stages.note_optimizer(optimizer, self.steps_made)
             step_hook = optimizer.register_step_post_hook(self._after_step)
             self._watched[optimizer] = _Watched(
                 RecordHooks(optimizer, self, self.stages), step_hook

@@ -179,6 +179,10 @@ class TrainingMixin:
         far its weights were from the last result of `average`, `averaged` or `steps`, over the norm
         of that result. It is estimated from 16,000 weights.
 
+        Once a DDP's gradients have been quantized or sent in bfloat16, `compressed_node_bytes` is
+        what a node has sent of them, and `exact_node_bytes` what a ring would have sent exactly.
+        `gradient_error` is the norm of their mean's error over that of the exact mean, in a sample.
+
         For each worker N of the last average, `weight/N` is its weight, and `norm/N` the norm of
         its pseudo-gradient, if the outer step has exchanged those. `rejections/N` counts the outer
         steps that have rejected it, if any.

@@ -675,7 +675,7 @@ class Trainings:
             return
         is_last = not any(one.is_open and one.clock.steps for one in _open if one is not self)
         if is_last and not self.session.has_ended and (measured := self.measured()):
-            print_report(measured, self.session)
+            print_report(measured, self.stages.compression if self.stages else None, self.session)
 
     def __del__(self) -> None:
         if self.is_open and not sys.is_finalizing():

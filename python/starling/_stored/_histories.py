@@ -1,11 +1,18 @@
-"""Tells the histories of today's methods/slow_link from those of its earlier rules."""
+"""Reads the histories and stages of earlier rules, of methods/slow_link and of quantization."""
 
 from collections.abc import Mapping
+from typing import Any
 
 from starling._base import _warnings
 
 _KEY = "revision"
 _REVISION = 2
+UNNAMED_COMPRESSOR = "hadamard"  # that of a quantized stage which names none
+
+
+def with_compressor(width: list[Any]) -> list[Any]:
+    """Completes the bits and the buckets' size of a stage in a checkpoint, if it has those."""
+    return [*width, UNNAMED_COMPRESSOR] if len(width) == 2 and width[0] else width
 
 
 def marked(history: Mapping[str, object]) -> dict[str, object]:

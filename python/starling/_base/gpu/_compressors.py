@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 import torch
 from torch.nn import functional
 
-from starling._base.gpu import _hadamard, _one_bit, _philox
+from starling._base.gpu import _blockwise, _hadamard, _kernels, _one_bit, _philox
 from starling._base.gpu._packing import from_bytes, pack, packed_bytes, scalar, to_bytes, unpack
 from starling._base.gpu._philox import Stream
 from starling._base.gpu._pieces import pieces
@@ -50,10 +50,6 @@ class Compressor(abc.ABC):
 def wide_slab() -> int:
     """Returns the entries of a slab that spans tensors. Its operations have few temporaries."""
     return 2 * _SLAB
-
-
-def _slab_of_blocks() -> int:
-    return max(1, _SLAB // _hadamard.BLOCK) * _hadamard.BLOCK
 
 
 def _kept_count(fraction: float, count: int) -> int:
@@ -149,7 +145,7 @@ class Hadamard(Compressor):
 
     def encode(self, values: torch.Tensor, rows: int, streams: Streams) -> torch.Tensor:
         messages = []
-        for slab in values.split(_slab_of_blocks(), 1):
+        for slab in values.split(_hadamard.SLAB, 1):
             padded = functional.pad(slab, (0, -slab.shape[1] % _hadamard.BLOCK))
             blocks = padded.reshape(len(values), -1, _hadamard.BLOCK)
             messages.append(_hadamard.encode(blocks, self.bits, streams.shared).flatten(1))
@@ -157,7 +153,7 @@ class Hadamard(Compressor):
 
     def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None:
         size = _hadamard.block_bytes(self.bits, out.dtype)
-        blocks = max(1, _slab_of_blocks() // _hadamard.BLOCK // len(terms))
+        blocks = max(1, _hadamard.SLAB // _hadamard.BLOCK // len(terms))
         split_terms = [
             (weight, data.unflatten(1, (-1, size)).split(blocks, 1)) for weight, data in terms
         ]
@@ -512,32 +508,31 @@ def _run_across_tensors(
         _one_bit.add_decoded(tensors, terms, vector, chunk, wide_slab())
 
 
-def _run_on_blocks(
-    operation: str, bits: int, numbers: list[float], vector: torch.Tensor, *messages: torch.Tensor
-) -> None:
-    """`numbers` are the offset and the size of each tensor, the stream, and then any weights."""
-    weights = numbers[len(numbers) - len(messages) :] if operation == "decode_blocks" else []
-    *places, low, high = map(int, numbers[: len(numbers) - len(weights)])
-    tensors = [*zip(places[::2], places[1::2], strict=True)]
-    if operation == "encode_blocks":
-        _hadamard.encode_tensors(tensors, vector, bits, (low, high), messages[0], _slab_of_blocks())
-    else:
-        terms = [*zip(weights, messages, strict=True)]
-        _hadamard.decode_tensors(tensors, terms, bits, (low, high), vector, _slab_of_blocks())
+@functools.cache
+def _blockwise_of(text: str) -> tuple[str, int] | None:
+    """Returns the name and the bits of a compressor that _blockwise.py runs."""
+    plugin = json.loads(text)
+    is_blockwise = plugin["name"] in _blockwise.NAMES
+    return (plugin["name"], plugin["config"]["bits"]) if is_blockwise else None
+
+
+def needs_kernels(config: str) -> bool:
+    return bool(json.loads(config)["name"] == _kernels.COMPRESSOR)
 
 
 def run(operation: str, config: str, numbers: list[float], tensors: list[torch.Tensor]) -> float:
     """Runs an operation of TorchKernels in python/loop/torch_device.cc."""
+    if blockwise := _blockwise_of(config):
+        if operation != "knows":
+            run_on_blocks = _blockwise.encode if operation == "encode_blocks" else _blockwise.decode
+            run_on_blocks(*blockwise, numbers, tensors)
+        return 1.0
     compressor = of_config(config)
     if compressor is None or operation == "knows":
         return float(compressor is not None)
     if operation in ("encode_and_subtract", "add_decoded_tensors"):
         assert isinstance(compressor, OneBit)
         _run_across_tensors(operation, compressor, numbers, *tensors)
-        return 0.0
-    if operation in ("encode_blocks", "decode_blocks"):
-        assert isinstance(compressor, Hadamard)
-        _run_on_blocks(operation, compressor.bits, numbers, *tensors)
         return 0.0
     rows, low, high = map(int, numbers[:3])
     first, *others = (tensor[None] for tensor in tensors)

@@ -18,6 +18,7 @@ from starling._base.gpu import (
     _constants,
     _progress_dots,
     _rows,
+    _tile_codec,
     _update_rules,
     _weighted_sums,
 )
@@ -335,6 +336,8 @@ def run(name: str, numbers: list[float], buffers: list[Buffer]) -> float:
         _run_on_parts(name, numbers, tensors, scattered)
         return 0.0
     operation, _, compressor = name.partition(" ")
+    if operation == "knows" and _gpu is not None and _compressors.needs_kernels(compressor):
+        _tile_codec.require_kernels(_gpu)
     if compressor:
         return _compressors.run(operation, compressor, numbers, tensors)
     if name in _update_rules.RULES:

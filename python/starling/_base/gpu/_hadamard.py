@@ -9,11 +9,13 @@ from collections.abc import Iterator, Sequence
 
 import torch
 
+from starling._base import _torch_internals
 from starling._base.gpu import _batches, _constants, _philox
 from starling._base.gpu._packing import from_bytes, pack, scalar, to_bytes, unpack
 from starling._base.gpu._philox import Stream
 
 BLOCK = 256
+SLAB = 1 << 23  # So many entries are taken at a time, which bounds the temporaries.
 _ROWS = 8
 _COLUMNS = BLOCK // _ROWS
 _LEVEL_DISTANCE = {1: 1.596, 2: 0.9957, 3: 0.586, 4: 0.3352, 8: 0.0308}
@@ -83,7 +85,7 @@ def decode(terms: Terms, bits: int, stream: Stream, dtype: torch.dtype) -> torch
     return _rotated(total).mul_(_signs(stream, total))
 
 
-def slabs(tensors: Tensors, most: int) -> Iterator[Tensors]:
+def _slabs(tensors: Tensors, most: int) -> Iterator[Tensors]:
     """Yields pieces with at most `most` entries together, which is a number of whole blocks."""
     cut = (
         (offset + begin, min(most, size - begin))
@@ -98,19 +100,14 @@ def _count_blocks(tensors: Tensors) -> int:
 
 
 def encode_tensors(
-    tensors: Tensors,
-    values: torch.Tensor,
-    bits: int,
-    stream: Stream,
-    message: torch.Tensor,
-    slab: int,
+    tensors: Tensors, values: torch.Tensor, bits: int, stream: Stream, message: torch.Tensor
 ) -> None:
-    """As BlockCodec::EncodeBlocks. It takes `slab` entries at a time."""
+    """As BlockCodec::EncodeBlocks."""
     dtype = torch.promote_types(values.dtype, torch.float32)
     rows = message.view(1, -1, block_bytes(bits, dtype))
     zeros = _constants.zeros(BLOCK, values.dtype, values.device)
     first = 0
-    for pieces in slabs(tensors, slab):
+    for pieces in _slabs(tensors, SLAB):
         padded = (
             part
             for offset, size in pieces
@@ -122,17 +119,21 @@ def encode_tensors(
 
 
 def decode_tensors(
-    tensors: Tensors, terms: Terms, bits: int, stream: Stream, out: torch.Tensor, slab: int
+    tensors: Tensors, terms: Terms, bits: int, stream: Stream, out: torch.Tensor, *, adds: bool
 ) -> None:
-    """As BlockCodec::DecodeBlocks. It takes `slab` entries of all messages at a time."""
+    """As BlockCodec::DecodeBlocks."""
     dtype = torch.promote_types(out.dtype, torch.float32)
     by_block = [(weight, data.view(1, -1, block_bytes(bits, dtype))) for weight, data in terms]
     first = 0
-    for pieces in slabs(tensors, max(1, slab // BLOCK // len(terms)) * BLOCK):
+    for pieces in _slabs(tensors, max(1, SLAB // BLOCK // len(terms)) * BLOCK):
         end = first + _count_blocks(pieces)
         of_slab = [(weight, data[:, first:end]) for weight, data in by_block]
         decoded = decode(of_slab, bits, stream, dtype).view(-1)
         padded = decoded.split([_count_blocks([piece]) * BLOCK for piece in pieces])
         sources = [part[:size] for part, (_, size) in zip(padded, pieces, strict=True)]
-        _batches.copy_all([out[offset : offset + size] for offset, size in pieces], sources)
+        targets = [out[offset : offset + size] for offset, size in pieces]
+        if adds:
+            _torch_internals.for_each("add_", targets, sources)
+        else:
+            _batches.copy_all(targets, sources)
         first = end

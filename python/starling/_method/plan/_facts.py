@@ -18,6 +18,7 @@ class Facts:
     workers: int
     offsets: tuple[int, ...]  # of the tensors in the flat buffer
     sizes: tuple[int, ...]
+    matrix_rows: tuple[int, ...]  # of each, as in AsMatrix (comm/block_layout.h)
     bucket_ends: tuple[int, ...]
     lrs: tuple[float, ...]  # by parameter group
     subgroups: tuple[list[int], ...]  # the workers that all-reduce among themselves

@@ -7,6 +7,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from starling._base._errors import ConfigError
+from starling._base.gpu import _blockwise
+from starling._base.gpu._kernels import COMPRESSOR
+from starling._stored import _histories
 
 ALL_REDUCE = "methods/allreduce"
 QUANTIZED = "methods/quantized_allreduce"
@@ -34,14 +37,16 @@ class Stage(NamedTuple):
     at_step: int
     method: Method
     offloads: bool = False  # The outer state did not fit the GPUs.
-    bits: int = 0  # These two are of QUANTIZED.
+    bits: int = 0  # These three are of QUANTIZED.
     bucket_mb: float = 0  # unless the buckets are those of exact all-reduce
+    compressor: str = COMPRESSOR
 
     def as_choice(self) -> dict[str, object]:
         """Returns the entry of a history for a stage of all-reduce."""
         choice = {"at_step": self.at_step, "every_steps": 1, "delay": 0, "trained_steps": []}
         if self.method is Method.QUANTIZED:
-            return {**choice, "recipe": QUANTIZED, "bits": self.bits, "bucket_mb": self.bucket_mb}
+            width = {"compressor": self.compressor, "bits": self.bits, "bucket_mb": self.bucket_mb}
+            return {**choice, "recipe": QUANTIZED, **width}
         precision = {"precision": "BF16"} if self.method is Method.BFLOAT16 else {}
         return {**choice, "recipe": ALL_REDUCE, **precision}
 
@@ -74,15 +79,16 @@ def _is_sound(stage: Stage) -> bool:
     if stage.method is not Method.QUANTIZED:
         return True
     has_size = type(stage.bucket_mb) in (int, float) and 0 <= stage.bucket_mb < math.inf
-    return has_size and type(stage.bits) is int and stage.bits in WIDTHS
+    is_known = stage.compressor in _blockwise.NAMES
+    return has_size and is_known and type(stage.bits) is int and stage.bits in WIDTHS
 
 
 def _all_reduce_stage(choice: Mapping[str, Any]) -> Stage:
     step = choice["at_step"]
     if choice["recipe"] == QUANTIZED:
-        return Stage(
-            step, Method.QUANTIZED, False, choice.get("bits", 0), choice.get("bucket_mb", 0)
-        )
+        width = choice.get("bits", 0), choice.get("bucket_mb", 0)
+        compressor = choice.get("compressor", _histories.UNNAMED_COMPRESSOR)
+        return Stage(step, Method.QUANTIZED, False, *width, compressor)
     return Stage(step, Method.BFLOAT16 if "precision" in choice else Method.EXACT)
 
 
@@ -112,7 +118,7 @@ def from_text(text: str) -> list[Stage]:
     try:
         first, *others = json.loads(text)[0]
         stages = [
-            Stage(int(step), Method(name), bool(offloads), *width)
+            Stage(int(step), Method(name), bool(offloads), *_histories.with_compressor(width))
             for step, name, offloads, *width in (first, *others)
         ]
     except (TypeError, ValueError, LookupError, OverflowError) as error:
