@@ -191,7 +191,7 @@ def main() -> None:
     configure_torch()
     losses = _Losses(args)
     bits = _bits_of_auto(args)
-    codec = f'compressor {{ name: "hadamard" config {{ bits: {bits} }} }} memory: 0'
+    codec = f'compressor {{ name: "tiled_hadamard" config {{ bits: {bits} }} }} memory: 0'
     methods = {
         f"auto, {bits} bits": (
             lambda: losses.quantized(bits),

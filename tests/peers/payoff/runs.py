@@ -78,7 +78,7 @@ def _measure(task: Task, run: Run, rank: int) -> dict[str, Any]:
     weights = sum(tensor.numel() for tensor in net.parameters() if tensor.requires_grad)
     allreduce_bytes = 8 * (run.workers - 1) / run.workers * task.steps * weights
     return {
-        "loss": round(evaluate(task, net), 5),
+        "loss": float(f"{evaluate(task, net):.6g}"),
         "traffic": round(costs.bytes_sent / (allreduce_bytes or 1), 8),
         "seconds": round(run.processes * (time.process_time() - begin), 1),
         "rejections": sum(rejections),

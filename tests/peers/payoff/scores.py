@@ -14,6 +14,12 @@ def spread(numbers: list[float]) -> float:
     return statistics.stdev(numbers)
 
 
+def starred_losses(losses: list[float], alone: float) -> list[str]:
+    """Marks the losses behind one worker's, if the first, of all-reduce, is ahead of it."""
+    stars = ["*" if losses[0] < alone and not loss <= alone else "" for loss in losses]
+    return [f"{star}{loss:#.5g}".rjust(10) for star, loss in zip(stars, losses, strict=True)]
+
+
 class Scores:
     """The results that a file holds for some seeds."""
 

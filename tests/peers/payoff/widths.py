@@ -5,10 +5,12 @@
   workers     text and images with 2 to 16 workers, for the table of cluster/step_speedup.cc
   regimes     the tasks and workers of the twenty cells of regimes.py
   ordinary    the programs of ordinary_suite.py at their three rates, with 2 and 4 workers
+  fragile     the programs of fragile_programs.py, with 1, 2, 4 and 16 workers
   pretrained  the tasks of real_model.py, with two workers
 
 Each worker is a node, and every step is quantized. The rate is that of exact all-reduce. The first
-three suites print the speed-up in steps over one worker, and `pretrained` prints the test loss.
+three suites print the speed-up in steps over one worker. The others print the test loss, with a
+star if exact all-reduce is ahead of one worker and that width is behind it.
 Runs that --results holds are not repeated, so name a new file after a change to Starling.
 """
 
@@ -16,18 +18,21 @@ import argparse
 import copy
 import itertools
 import json
+import math
 from collections.abc import Iterator
 from pathlib import Path
 from statistics import fmean
 from typing import NamedTuple
 
 import torch
-from starling._base._hadamard_codec import HadamardCodec
+from starling import _engine
+from starling._base.gpu._tile_codec import TileCodec
 
-from tests.peers.payoff import ordinary_suite
+from tests.peers.payoff import fragile_programs, ordinary_suite
 from tests.peers.payoff.ordinary_programs import PROGRAMS
 from tests.peers.payoff.regime_baselines import Baselines, BaselinesAtOneRate
 from tests.peers.payoff.regime_tasks import CELLS, MORE_CELLS, TASKS
+from tests.peers.payoff.scores import starred_losses
 from tests.peers.payoff.tasks import add_data_flag
 from tests.peers.payoff.training import Task, configure_torch, evaluate, train
 
@@ -48,13 +53,12 @@ class Row(NamedTuple):
 class QuantizedMean:
     """What comm/two_stage_all_reduce.h computes of flat gradients, without any exchange."""
 
-    def __init__(self, bits: int, sizes: list[int]) -> None:
-        self._codec = HadamardCodec(bits, torch.device("cpu"))
-        self._tensors = [*zip(itertools.accumulate([0, *sizes]), sizes, strict=False)]
+    def __init__(self, bits: int, shapes: list[torch.Size]) -> None:
+        self._codec = TileCodec(bits, _engine.FlatTensors(shapes))
 
     def _stage(self, gradients: list[torch.Tensor], seed: int) -> torch.Tensor:
-        messages = [self._codec.encode(self._tensors, one, seed) for one in gradients]
-        self._codec.decode_mean(self._tensors, messages, seed, gradients[0])
+        messages = [self._codec.encode(one, seed) for one in gradients]
+        self._codec.decode_mean(messages, seed, gradients[0])
         return gradients[0]
 
     def __call__(self, gradients: list[torch.Tensor], seed: int) -> torch.Tensor:
@@ -69,7 +73,7 @@ def train_quantized(row: Row, bits: int, seed: int) -> torch.nn.Module:
     optimizers = task.optimizers(net, row.lr)
     parameters = [parameter for parameter in net.parameters() if parameter.requires_grad]
     sizes = [parameter.numel() for parameter in parameters]
-    average = QuantizedMean(bits, sizes)
+    average = QuantizedMean(bits, [parameter.shape for parameter in parameters])
     inputs, targets = task.train
 
     def gradient(examples: torch.Tensor) -> torch.Tensor:
@@ -114,6 +118,12 @@ def _ordinary_rows(args: argparse.Namespace) -> Iterator[Row]:
             yield from (Row(label, task, workers, task.rates[1], baselines) for workers in (2, 4))
 
 
+def _fragile_rows(args: argparse.Namespace) -> Iterator[Row]:
+    for name in args.tasks or fragile_programs.PROGRAMS:
+        task = fragile_programs.PROGRAMS[name](args)
+        yield from (Row(name, task, workers, task.rates[1], None) for workers in (1, 2, 4, 16))
+
+
 def _pretrained_rows(args: argparse.Namespace) -> Iterator[Row]:
     from tests.peers.payoff import real_model  # It needs Hugging Face's libraries.
 
@@ -126,6 +136,7 @@ _SUITES = {
     "workers": _rows_by_workers,
     "regimes": _rows_of_regimes,
     "ordinary": _ordinary_rows,
+    "fragile": _fragile_rows,
     "pretrained": _pretrained_rows,
 }
 
@@ -154,7 +165,7 @@ def _parse_arguments() -> argparse.Namespace:
     add("suite", choices=_SUITES)
     add("--bits", nargs="+", type=int, default=[8, 4, 3, 2, 1])
     add("--seeds", nargs="+", type=int, default=[1])
-    add("--tasks", nargs="+", help="of the last two suites")
+    add("--tasks", nargs="+", help="of the last three suites")
     add("--steps", type=int, help="of `pretrained`; by default each task's own")
     add("--fashion", type=Path, default="/usr/share/datasets/fashion-mnist")
     add("--results", type=Path, default="widths.jsonl")
@@ -164,13 +175,19 @@ def _parse_arguments() -> argparse.Namespace:
 def main() -> None:
     args = _parse_arguments()
     configure_torch()
-    print(f"{'task':24} workers   exact", *(f"{bits:2} bits" for bits in args.bits))
+    print(f"{'task':24} workers      exact", *(f"{bits:5} bits" for bits in args.bits))
+    alone = math.inf  # the loss of the task's row with one worker
     for row in _SUITES[args.suite](args):
-        cells = []
-        for bits in [_EXACT, *args.bits] if row.workers > 1 else [_EXACT]:
-            loss = fmean(_test_loss(args.results, row, bits, seed) for seed in args.seeds)
-            baselines = row.baselines
-            cells.append(f"{baselines.speed_up(loss):7.2f}" if baselines else f"{loss:7.4f}")
+        losses = [
+            fmean(_test_loss(args.results, row, bits, seed) for seed in args.seeds)
+            for bits in ([_EXACT, *args.bits] if row.workers > 1 else [_EXACT])
+        ]
+        if row.workers == 1:
+            alone = losses[0]
+        if row.baselines:
+            cells = [f"{row.baselines.speed_up(loss):10.2f}" for loss in losses]
+        else:
+            cells = starred_losses(losses, alone)
         print(f"{row.name:24} {row.workers:7}", *cells, flush=True)
 
 
