@@ -2,7 +2,6 @@
 load("//core:library.bzl", "starling_library", "starling_test")
 load("//experiments:experiment.bzl", "DEFAULT_PLUGINS", "VERBS")
 load("//python:embedded.bzl", "with_embedded_package")
-load("//third_party/cuda:cuda_library.bzl", "cuda_shared_library")
 load("//third_party/pybind11:python_only.bzl", "PYTHON_ONLY")
 load(":libraries.bzl", "native_library", "plugin_declarations")
 
@@ -100,14 +99,14 @@ cc_library(
     "cuda",
 ]]
 
-# It needs a CUDA toolkit, but not --config=cuda.
-cuda_shared_library(
-    name = "libstarling_kernels.so",
-    srcs = ["kernels.cu"],
+genrule(
+    name = "kernels",
+    srcs = ["//comm/compressors/tiled_hadamard:script_kernels.so"],
+    outs = ["libstarling_kernels.so"],
+    cmd = "cp $< $@",
     tags = ["manual"],
-    visibility = ["//python:__pkg__"],
-    deps = [
-        "//comm/compressors/tiled_hadamard:gpu_codec",
-        "//core/device/cuda:launch_headers",
+    visibility = [
+        "//python:__pkg__",
+        "//tools/wheel:__pkg__",
     ],
 )

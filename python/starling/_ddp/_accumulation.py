@@ -17,6 +17,8 @@ _CHANCE_ZEROS = 8
 
 
 class _Subtracted(NamedTuple):
+    """A tensor's gradients, and the previous mean that may have been taken from them."""
+
     gradients: torch.Tensor
     mean: torch.Tensor
     factor: torch.Tensor  # 1 if this process has subtracted it, and otherwise 0

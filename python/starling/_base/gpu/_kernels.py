@@ -1,6 +1,6 @@
 """The compressor tiled_hadamard as two operators of torch, for tensors on the host or on a GPU.
 
-On a GPU they launch the kernels of python/native/kernels.cu on torch's current stream. They are
+On a GPU they launch the compressor's script_kernels.cu on torch's current stream. They are
 operators so that an emulated GPU can replace them, as it does torch's own.
 """
 
@@ -24,7 +24,7 @@ Stream = Sequence[int]  # the lower and the upper half of a random stream's key
 
 
 class _TileCall(ctypes.Structure):
-    """That of python/native/kernels.cu."""
+    """That of comm/compressors/tiled_hadamard/script_kernels.cu."""
 
     _fields_ = (
         ("gpu", ctypes.c_int32),
