@@ -13,7 +13,7 @@ import starling
 import torch
 import torch.distributed as dist
 from apis import adamw, told
-from staged_jobs import wide_net
+from staged_jobs import flat_gradient, wide_net
 from torch import nn
 from torch.distributed.algorithms.ddp_comm_hooks import default_hooks, powerSGD_hook
 from torch.distributed.algorithms.join import Join
@@ -149,11 +149,11 @@ def plain(make_module=wide_net, make_optimizer=adamw, prepare=lambda model: None
     return situation
 
 
-def with_step(step, **options):
+def with_step(step, make_module=wide_net, **options):
     """Returns a situation in which `step` takes the model, its optimizer and the step's number."""
 
     def situation(wrap):
-        model = wrap(wide_net(), **options)
+        model = wrap(make_module(), **options)
         optimizer = adamw(model)
         for number in STEPS:
             step(model, optimizer, number)
@@ -169,6 +169,18 @@ def accumulate(model, optimizer, step, uses_no_sync=True):
     nn.utils.clip_grad_norm_(model.parameters(), 0.5)
     optimizer.step()
     optimizer.zero_grad(set_to_none=step % 2 == 0)
+
+
+def keep_own_buffers(model):
+    model.broadcast_buffers = False
+
+
+def evaluate_alone(model, optimizer, step):
+    train(model, optimizer, [step])
+    model.require_forward_param_sync = False
+    if dist.get_rank() == 0:
+        with torch.no_grad():
+            loss(model, step)
 
 
 def evaluate_between(model, optimizer, step):
@@ -250,6 +262,23 @@ def joined(make_module=wide_net, prepare=lambda model: None, options=SMALL_BUCKE
     return situation
 
 
+def join_with_skips(wrap):
+    """Steps are skipped before and after a process has finished, also without a backward pass."""
+    model = wrap(wide_net())
+    optimizer = sgd(model)
+    skip_step = getattr(model, "skip_step", lambda: None)
+    with model.join():
+        for step in own_steps():
+            if step in (0, 3):
+                loss(model, step).backward()
+                optimizer.zero_grad()
+            if step in (0, 1, 3):
+                skip_step()
+            else:
+                train(model, optimizer, [step])
+    return model.module
+
+
 def join_with_zero(wrap):
     model = wrap(wide_net())
     optimizer = zero(model)
@@ -309,6 +338,8 @@ def update_by_hand(model, _, step):
 SITUATIONS = {
     "batch norm": plain(own_buffers),
     "broadcast_buffers=False": plain(own_buffers, broadcast_buffers=False),
+    "broadcast_buffers set later": plain(own_buffers, prepare=keep_own_buffers),
+    "evaluation in one process": with_step(evaluate_alone, make_module=own_buffers),
     "evaluation between steps": with_step(evaluate_between),
     "buffers that the script adds up": with_step(add_up_buffers),
     "small buckets": plain(**SMALL_BUCKETS),
@@ -318,6 +349,8 @@ SITUATIONS = {
     "_set_static_graph": plain(
         lambda: checkpointed(one_twice, True), prepare=lambda model: model._set_static_graph()
     ),
+    "static_graph with two types": plain(lambda: with_layers_of(torch.float64), static_graph=True),
+    "static_graph with many first buckets": plain(static_graph=True, **FINDS_UNUSED),
     "no_sync": with_step(accumulate, **SMALL_BUCKETS),
     "accumulation without no_sync": with_step(functools.partial(accumulate, uses_no_sync=False)),
     "a frozen layer": plain(partly_frozen),
@@ -336,6 +369,7 @@ SITUATIONS = {
     "reentrant checkpoints": plain(lambda: checkpointed(each_once, True), **SMALL_BUCKETS),
     "other checkpoints": plain(lambda: checkpointed(by_call_and_rank, False), **FINDS_UNUSED),
     "join": joined(),
+    "join with skipped steps": join_with_skips,
     "join that divides by the active": joined(divide_by_initial_world_size=False),
     "join with unused parameters": joined(lambda: Branches(one_never), options=FINDS_UNUSED),
     "join with a hook": joined(prepare=with_hook(default_hooks.allreduce_hook)),
@@ -383,6 +417,18 @@ class SituationsTest(unittest.TestCase):
     @on(2)
     def test_two_get_them_also_where_ddp_divides(self):
         self.check(OF_TWO_PROCESSES)
+
+    @on(2)
+    def test_buckets_that_ddp_replaces_are_freed_and_their_norm_is_kept(self):
+        model = AUTO(wide_net(), **SMALL_BUCKETS)
+        optimizer = sgd(model)
+        loss(model, 0).backward()
+        norm = float(flat_gradient(model).norm())
+        optimizer.step()
+        optimizer.zero_grad()
+        self.assertEqual(model._replicas.hook.buckets._buckets, [])
+        loss(model, 1)
+        self.assertAlmostEqual(model.metrics()["norm/0"], norm, places=5)
 
     @on(2)
     def test_both_raise(self):

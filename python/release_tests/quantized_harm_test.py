@@ -3,6 +3,7 @@
 import contextlib
 import copy
 import math
+import pickle
 import unittest
 
 import apis  # noqa: F401 (It finds `workers`.)
@@ -139,6 +140,35 @@ class AccumulationTest(unittest.TestCase):
             model(drawn(64, 64, seed=number)).backward()
             self.assertLess(relative_error(weight.grad, own), 0.02)
             self.assertTrue(torch.equal(exact_mean(weight.grad), weight.grad.double()))
+
+
+class PlainHookTest(unittest.TestCase):
+    @on(2)
+    def test_the_first_pass_of_a_static_graph_is_averaged_in_every_bucket(self):
+        class TwoTypes(nn.ModuleList):
+            def forward(self, gradient):
+                return sum(part(gradient) for part in self)
+
+        net = TwoTypes([Given(64, 64), Given(64, 64, dtype=torch.float64)])
+        model = DistributedDataParallel(net, static_graph=True)
+        starling.register_quantized_hook(model, 8)
+        optimizer = torch.optim.SGD(net.parameters(), 0.1)
+        for step in range(4):
+            model(drawn(64, 64, seed=step)).backward()
+            for weight in net.parameters():
+                self.assertLess(relative_error(weight.grad, drawn(64, 64, seed=step)), 0.02)
+                self.assertTrue(torch.equal(exact_mean(weight.grad), weight.grad.double()))
+            optimizer.step()
+            optimizer.zero_grad()
+
+    @on(2)
+    def test_its_ddp_can_be_copied_and_pickled_and_goes_on_quantizing(self):
+        model = with_hook(Given(64, 64))
+        self.assertNotIn(b"starling", pickle.dumps(model))
+        for ddp, is_quantized in (copy.deepcopy(model), False), (model, True):
+            ddp(drawn(64, 64)).backward()
+            error = relative_error(ddp.module.weight.grad, drawn(64, 64))
+            self.assertEqual(error > 1e-6, is_quantized)
 
 
 class LbfgsTest(unittest.TestCase):

@@ -213,7 +213,9 @@ class FinalAverageTest(unittest.TestCase):
             ProcessGroupCommunicator, "gather_messages", autospec=True, side_effect=real
         ) as gather:
             loop.api.average()
-        self.assertEqual(8 * gather.call_args.args[1].nbytes / exact.numel(), 4.125)
+        # A tile of 16 by 128 has a word, a scale for each row and column, and eight blocks.
+        tile_bytes = 4 + 16 + 128 + 8 * 132
+        self.assertEqual(gather.call_args.args[1].nbytes, exact.numel() // 2048 * tile_bytes)
         self.assertLess((flat(loop.model) - exact).norm(), 0.3 * distance)
         gathered = [torch.empty_like(exact) for _ in range(3)]
         dist.all_gather(gathered, flat(loop.model))

@@ -104,6 +104,8 @@ _NEEDS = [
     ("torch.nn:Module", "_state_dict_hooks _register_state_dict_hook", _FAILS),
     (_DDP, "_active_ddp_module", "DDP around starling.Optimizer's model is not refused"),
     (_DDP, "_inside_ddp_forward _pre_forward _post_forward _check_reducer_finalized", _FAILS),
+    (_DDP, "_get_ddp_logging_data", _FAILS),
+    (f"{_DDP}.register_comm_hook", "_comm_hooks", _FAILS),
     (f"{_DDP}._pre_forward", "_join_config _sync_buffers", _FAILS),
     (_DDP, _BROADCASTS_OF_DDP, "processes that are out of step may wait for the timeout"),
     ("torch.distributed.algorithms.join:Join.__init__", "_join_hooks", "join() will fail"),
@@ -431,6 +433,15 @@ def broadcast_buffers(ddp: DistributedDataParallel) -> None:
 def compiles_reducer(ddp: DistributedDataParallel) -> bool:
     """Whether torch.compile is set to trace the all-reduces, which then pass through no bucket."""
     return bool(getattr(ddp, "_use_python_reducer", False))
+
+
+def count_reduced_parameters(ddp: DistributedDataParallel) -> int:
+    return int(ddp._get_ddp_logging_data()["num_parameter_tensors"])
+
+
+def leave_hook_out_of_copies(ddp: DistributedDataParallel) -> None:
+    """DDP copies and pickles its hook's state, although only `compiles_reducer` would call it."""
+    ddp._comm_hooks.clear()
 
 
 def check_reduction_has_ended(ddp: DistributedDataParallel) -> None:

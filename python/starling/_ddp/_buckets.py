@@ -5,8 +5,13 @@ from typing import NamedTuple
 
 import torch
 import torch.distributed as dist
+from torch.nn.parallel import DistributedDataParallel
 
 from starling import _engine
+from starling._base import _torch_internals
+
+# DDP replaces its buckets after its first backward pass, or under static_graph after its second.
+_PASSES_BEFORE_REBUILD = 2
 
 
 class Bucket(NamedTuple):
@@ -18,6 +23,13 @@ class Bucket(NamedTuple):
     # What the hook returns. It is complete from the start, since DDP reads the gradients only after
     # the hook of the last bucket, which waits for all means.
     mean: "torch.futures.Future[torch.Tensor]"
+
+
+class Position(NamedTuple):
+    """Where a bucket stands in its backward pass."""
+
+    is_first: bool
+    is_last: bool
 
 
 def _shape_in_memory(parameter: torch.Tensor) -> list[int]:
@@ -39,15 +51,56 @@ def _describe(bucket: dist.GradBucket) -> Bucket:
     return Bucket(gradients, sizes, _engine.FlatTensors(shapes), mean)
 
 
+class BucketSize(NamedTuple):
+    entries: int
+    bytes: int
+
+
 class BucketCache:
     """Holds the buckets of the latest backward pass, in their order."""
 
     def __init__(self) -> None:
-        self.buckets: list[Bucket] = []
+        self._buckets: list[Bucket] = []
+        self._passes = 0  # of the current DDP
+        self._awaited = 0  # the parameters whose gradients its first pass has yet to bring
+        # These two stand in for buckets that were released.
+        self._sizes: list[BucketSize] = []
+        self._norm = torch.zeros((), device="cpu")
 
-    def find(self, bucket: dist.GradBucket) -> Bucket:
+    def follow(self, ddp: DistributedDataParallel) -> None:
+        """Prepares for the buckets of a new DDP."""
+        self._passes = 0
+        self._awaited = _torch_internals.count_reduced_parameters(ddp)
+
+    def find(self, bucket: dist.GradBucket) -> tuple[Bucket, Position]:
+        if self._passes == 0:  # Under static_graph, all its buckets then have the index 0.
+            self._buckets.append(_describe(bucket))
+            self._awaited -= len(self._buckets[-1].sizes)
+            is_last = bucket.is_last() or self._awaited == 0
+            return self._buckets[-1], Position(len(self._buckets) == 1, is_last)
         index = bucket.index()
-        if index < len(self.buckets) and self.buckets[index].gradients is bucket.buffer():
-            return self.buckets[index]
-        self.buckets[index:] = [_describe(bucket)]
-        return self.buckets[-1]
+        if index >= len(self._buckets) or self._buckets[index].gradients is not bucket.buffer():
+            self._buckets[index:] = [_describe(bucket)]
+        return self._buckets[index], Position(index == 0, bucket.is_last())
+
+    def end_pass(self) -> None:
+        self._passes += 1
+        if self._passes <= _PASSES_BEFORE_REBUILD:
+            self.release()
+
+    def release(self) -> None:
+        """Lets DDP free its buckets before it allocates others."""
+        self._sizes = self.dense_sizes()
+        self._norm = self.dense_norm()
+        self._buckets = []
+
+    def _dense(self) -> list[torch.Tensor]:
+        return [bucket.gradients for bucket in self._buckets if not bucket.gradients.is_sparse]
+
+    def dense_sizes(self) -> list[BucketSize]:
+        return [BucketSize(one.numel(), one.nbytes) for one in self._dense()] or self._sizes
+
+    def dense_norm(self) -> torch.Tensor:
+        """Returns the norm of the means that the latest pass has left."""
+        dense = self._dense()
+        return torch.nn.utils.get_total_norm(dense) if dense else self._norm

@@ -67,7 +67,7 @@ class GradientHook:
         self._bytes_sent = 0  # apart from those of `_quantized`
         self.is_in_pass = False
         self.compression = CompressionMeter()
-        self._cache = BucketCache()
+        self.buckets = BucketCache()
         self._session = session
         self._sends_bfloat16 = False
         self._quantized: QuantizedAllReduce | None = None
@@ -115,11 +115,6 @@ class GradientHook:
         self._is_finished = is_finished
         self.are_all_active = not is_finished
 
-    @property
-    def means(self) -> list[torch.Tensor]:
-        """DDP's buckets, as the last pass has left them."""
-        return [bucket.gradients for bucket in self._cache.buckets]
-
     def _begin_pass(self) -> None:
         if self._before_pass is not None:
             self._before_pass()
@@ -136,14 +131,14 @@ class GradientHook:
     def average(self, bucket: dist.GradBucket) -> torch.futures.Future[torch.Tensor]:
         try:
             meter = self._transport.meter
-            with contextlib.nullcontext() if meter is None else meter.in_hook(bucket.is_last()):
-                if bucket.index() == 0:
+            found, (is_first, is_last) = self.buckets.find(bucket)
+            with contextlib.nullcontext() if meter is None else meter.in_hook(is_last):
+                if is_first:
                     self._begin_pass()
-                found = self._cache.find(bucket)
                 self._send(found)
-                if bucket.is_last():
+                if is_last:
                     self._receive()
-            if meter is not None and bucket.is_last() and not self._is_finished:
+            if meter is not None and is_last and not self._is_finished:
                 meter.time_reducer()
             return found.mean
         except BaseException:
@@ -190,5 +185,6 @@ class GradientHook:
                 gradients.copy_(sent)
         if self._quantized is not None or self._sends_bfloat16:
             self.compression.end_pass(sample, self._divisor)
+        self.buckets.end_pass()
         self.passes += 1
         self._pass = BackwardPass(self._pass.step, self._pass.number + 1)

@@ -8,7 +8,6 @@ from typing import TypeVar
 import torch
 import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
-from torch.optim.optimizer import register_optimizer_step_pre_hook
 
 from starling._base import _torch_internals
 from starling._base._errors import ConfigError
@@ -77,7 +76,8 @@ class _PlainHook:
         self._is_exact = False
         self._passes = 0
         self._passes_at_step = 0
-        self._cache = BucketCache()
+        self._buckets = BucketCache()
+        self._buckets.follow(model)
 
     def note_step(self, optimizer: torch.optim.Optimizer) -> None:
         if self._parameter_ids.isdisjoint(map(id, parameters_of(optimizer))):
@@ -89,15 +89,16 @@ class _PlainHook:
 
     @not_compiled
     def average(self, bucket: dist.GradBucket) -> torch.futures.Future[torch.Tensor]:
-        found = self._cache.find(bucket)
+        found, position = self._buckets.find(bucket)
         processes = self._group.size()
         if found.gradients.is_sparse or self._is_exact:
             dist.all_reduce(found.gradients.div_(processes), group=self._group)
         else:
             is_further_pass = self._passes > self._passes_at_step
             self._all_reduce.start(found, BackwardPass(self._passes, 0), processes, is_further_pass)
-        if bucket.is_last():
+        if position.is_last:
             self._all_reduce.finish()
+            self._buckets.end_pass()
             self._passes += 1
         return found.mean
 
@@ -105,6 +106,9 @@ class _PlainHook:
 @functools.cache
 def _hooks_of_process() -> weakref.WeakSet[_PlainHook]:
     """Returns the hooks that are told of every optimizer's step."""
+    # This module must be importable with torch 1.13, which lacks the name.
+    from torch.optim.optimizer import register_optimizer_step_pre_hook
+
     hooks: weakref.WeakSet[_PlainHook] = weakref.WeakSet()
 
     @not_compiled
@@ -128,6 +132,7 @@ def register_quantized_hook(model: DistributedDataParallel, bits: int = 4, seed:
 
     Inside a node the sum is exact, unless the job has only one node. All processes get the same
     mean, and nothing needs to be saved. Sparse gradients, and those for LBFGS, are sent exactly.
+    A copy or a pickle of the DDP has no hook, as with torch's own hooks.
 
     Args:
         model: A DistributedDataParallel that has no communication hook yet.
@@ -160,4 +165,5 @@ def register_quantized_hook(model: DistributedDataParallel, bits: int = 4, seed:
     all_reduce = QuantizedAllReduce(Codec(bits), transport, placement, seed % 2**64)
     hook = _PlainHook(model, all_reduce)
     model.register_comm_hook(hook, _PlainHook.average)
+    _torch_internals.leave_hook_out_of_copies(model)
     _hooks_of_process().add(hook)

@@ -23,6 +23,9 @@ from starling._model._parameters import ignored
 if TYPE_CHECKING:
     from torch.distributed import ProcessGroup
 
+# DDP's attributes that decide whether its next forward pass broadcasts the buffers.
+BUFFER_FLAGS = "broadcast_buffers", "forward_sync_buffers", "require_forward_param_sync"
+
 
 @contextlib.contextmanager
 def _training_only(module: torch.nn.Module, trained: set[torch.Tensor]) -> Iterator[None]:
@@ -60,6 +63,7 @@ class Replicas:
         self._tuned_options: dict[str, Any] = {}
         self._built_options: dict[str, Any] = {}  # the tuned ones that the DDP has
         self._script_hook: tuple[object, Callable[..., Any]] | None = None
+        self._attributes: dict[str, bool] = {}  # of DDP, which the script has set
         self._syncs = True
         self._has_join_block = False
         self._steps = 0
@@ -87,6 +91,8 @@ class Replicas:
         self._are_trained = are_trained
         self._built_options = self._tuned_options
         self.ddp = None  # first, so that its buckets are free
+        if self.hook is not None:
+            self.hook.buckets.release()
         if self.group is None:
             return
         pairs = zip(self.parameters, are_trained, strict=True)
@@ -96,9 +102,12 @@ class Replicas:
             warnings.simplefilter("ignore", FutureWarning)  # The arguments are Starling's.
             self.ddp = DistributedDataParallel(self.module, process_group=self.group, **options)
         self.set_syncs(self._syncs)
+        for name, value in self._attributes.items():
+            setattr(self.ddp, name, value)
         if self._script_hook is not None:
             self.ddp.register_comm_hook(*self._script_hook)
-        elif self.runs_hook:
+        elif self.hook is not None and self.runs_hook:
+            self.hook.buckets.follow(self.ddp)
             self.ddp.register_comm_hook(self.hook, GradientHook.average)
 
     @property
@@ -125,6 +134,14 @@ class Replicas:
         self._syncs = syncs
         if self.ddp is not None:
             self.ddp.require_backward_grad_sync = syncs
+
+    def set_attribute(self, name: str, value: bool) -> None:
+        """Sets one of BUFFER_FLAGS, also on later DDPs unless each forward pass sets it anew."""
+        if name != "require_forward_param_sync":
+            self._attributes.pop(name, None)  # Two names mean the same, so the order counts.
+            self._attributes[name] = value
+        if self.ddp is not None:
+            setattr(self.ddp, name, value)
 
     def set_tuned_options(self, options: dict[str, Any]) -> None:
         """They hold from the next call of `follow_tuning` outside join()."""

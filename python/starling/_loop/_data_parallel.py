@@ -13,7 +13,7 @@ from starling._base import _config, _torch_internals
 from starling._base._errors import ConfigError
 from starling._base.gpu import _device
 from starling._comm._worker_mesh import ranks_of
-from starling._ddp._replicas import Replicas
+from starling._ddp._replicas import BUFFER_FLAGS, Replicas
 from starling._loop import _ddp_arguments, _discovery
 from starling._loop._obstacles import plannable
 from starling._loop._synchronous import SynchronousTraining
@@ -200,6 +200,13 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
         self._syncs = syncs
         if self._replicas is not None:
             self._replicas.set_syncs(syncs)
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        if name in BUFFER_FLAGS and self._replicas is not None:
+            self._replicas.set_attribute(name, value)
+            if name == "require_forward_param_sync":  # It is read from DDP, which changes it.
+                return
+        super().__setattr__(name, value)
 
     def _inner_ddp(self) -> DistributedDataParallel | None:
         return None if self._replicas is None else self._replicas.ddp

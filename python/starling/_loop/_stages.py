@@ -328,9 +328,9 @@ class Stages:
         return self._names_buckets(wrapper) or wrapper.replicas.options.get("static_graph", False)
 
     def _describe_job(self) -> StageJob:
-        buckets = [one for hook in self.hooks for one in hook.means if not one.is_sparse]
-        count = max(1, sum(bucket.numel() for bucket in buckets))
-        bucket_bytes = [bucket.nbytes for bucket in buckets] or [4]
+        buckets = [size for hook in self.hooks for size in hook.buckets.dense_sizes()]
+        count = max(1, sum(bucket.entries for bucket in buckets))
+        bucket_bytes = [bucket.bytes for bucket in buckets] or [4]
         planned_count = sum(parameter.numel() for parameter in self.base.parameters.params)
         model = ModelSize(
             parameters=count,

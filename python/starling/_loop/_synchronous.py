@@ -7,6 +7,7 @@ order to count the steps, to compare the weights now and then, and to choose the
 import contextlib
 import dataclasses
 import functools
+import math
 import weakref
 from collections.abc import Iterator
 from typing import Any
@@ -71,6 +72,7 @@ class SynchronousTraining:
         self._watched = weakref.WeakKeyDictionary()
         self._active = ActiveOptimizers()
         self._stepping: torch.optim.Optimizer | None = None  # the outermost one
+        self._earlier_passes = 0  # those of the steps that are made
         self._before_step = 0, 0  # the passes and the script's collectives
         self._obstacle = ""
         self._loaded: LoadedRecord | None = None
@@ -393,6 +395,8 @@ class SynchronousTraining:
     def count_step(self) -> None:
         self.steps_made += 1
         self.updates += 1
+        are_all_in_step = self._are_all_in_step
+        self._earlier_passes = self.passes
         self._steps_since_load += 1
         self._is_average = False
         for clock in self._clocks:
@@ -401,8 +405,9 @@ class SynchronousTraining:
         stages.begin_step(self.steps_made)
         if self._steps_since_load >= self._next_check:
             self._next_check = _equal_weights.next_check(self._steps_since_load)
-            self._check_weights()
-        if not self._are_all_active:
+            if are_all_in_step:
+                self._check_weights()
+        if not are_all_in_step:
             return
         if stages.is_replayed:
             stages.replay(self.steps_made)
@@ -424,8 +429,9 @@ class SynchronousTraining:
     def skip_step(self) -> None:
         self.settle()
         base = self.stages.base
-        with base.abort_on_error():
-            base.comm.checked_barrier(Call.SKIP)
+        if self._are_all_in_step:
+            with base.abort_on_error():
+                base.comm.checked_barrier(Call.SKIP)
         for parameter in self._parameters():
             parameter.grad = None
         self.count_step()
@@ -474,8 +480,7 @@ class SynchronousTraining:
                     buffer.copy_(values)
 
     def mean_gradient_norm(self) -> float:
-        means = [mean for hook in self.stages.hooks for mean in hook.means if not mean.is_sparse]
-        return float(torch.nn.utils.get_total_norm(means))
+        return math.hypot(*(float(hook.buckets.dense_norm()) for hook in self.stages.hooks))
 
     # Uneven inputs.
 
@@ -489,6 +494,12 @@ class SynchronousTraining:
             return False
         return all(hook.are_all_active for hook in self.stages.hooks)
 
+    @property
+    def _are_all_in_step(self) -> bool:
+        """Inside join(), only a step's backward pass can show that no process has finished."""
+        has_pass = self.passes > self._earlier_passes
+        return self._are_all_active and (has_pass or not self.is_in_join)
+
     def after_join(self) -> None:
         """Gives the processes that have finished early the others' step and moments."""
         base = self.stages.base
@@ -499,6 +510,7 @@ class SynchronousTraining:
             source = rows.index(max(rows))
             for optimizer in self._in_common_order():
                 _equal_weights.broadcast_state(optimizer, source, base.parameters.device)
+        self._earlier_passes = self.passes
         self.stages.begin_step(self.steps_made)
         self.stages.restart_meter()
         self.stages.replay(self.steps_made)
