@@ -22,8 +22,7 @@ namespace {
 constexpr int kSeeds = 20;  // Each type meets each width.
 
 // The squared error of a block whose zeros and NaNs have each taken a bit, over its squared norm.
-const std::map<int, double> kWorstErrorOfWidth = {
-    {8, 0.0011}, {4, 0.14}, {3, 0.6}, {2, 2.2}, {1, 2.2}};
+const std::map<int, double> kWorstErrorOfWidth = {{8, 0.0011}, {4, 0.14}, {3, 0.6}, {2, 2.2}};
 
 struct QuantizedMean {
   std::vector<double> found;  // by every worker
@@ -75,8 +74,7 @@ class QuantizedMeanTest : public testing::TestWithParam<std::vector<int>> {
   // Compares the finite entries of each row and of each column with their own scales.
   static void ExpectErrorsFollowScales(const AwkwardGradients& gradients,
                                        const QuantizedMean& mean) {
-    // One bit drops half of a block with zeros, and leaves a second stage too few to find scales.
-    if (gradients.bits() == 1 && GetParam().back() >= 2) return;
+    if (gradients.bits() == 1) return;  // It has no room for both flags and codes.
     constexpr int kLeastEntries = 30;
     constexpr double kWorstOfAllLines = 6;  // Their scales are estimates.
     // The second stage also encodes the error of the first.

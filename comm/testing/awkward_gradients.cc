@@ -75,6 +75,26 @@ std::vector<double> AwkwardGradients::OfWorker(int worker, bool has_nans) const 
   return DoublesOf(ArenaOf(values, type_).buffer());
 }
 
+std::vector<double> SaturatedGradient(int seed, int side) {
+  constexpr int kExamples = 16;
+  Random random(StreamKey(seed, Purpose::kTest, 3, 0));
+  const auto activations = [&] {
+    std::vector<double> values(side);
+    for (double& value : values) value = random.Uniform() < 0.25 ? random.Normal() : 0;
+    return values;
+  };
+  std::vector<double> gradient(static_cast<size_t>(side) * side);
+  for (int example = 0; example < kExamples; ++example) {
+    const double weight = std::pow(1e-8, random.Uniform());
+    const std::vector<double> outputs = activations();
+    const std::vector<double> inputs = activations();
+    for (size_t i = 0; i < gradient.size(); ++i) {
+      gradient[i] += weight * outputs[i / side] * inputs[i % side];
+    }
+  }
+  return gradient;
+}
+
 Arena ArenaOf(std::vector<double> values, DType type) {
   Arena arena(static_cast<int64_t>(values.size()), type);
   ops::Convert(AsBuffer(absl::MakeSpan(values)), arena.buffer());

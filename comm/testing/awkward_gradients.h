@@ -39,6 +39,10 @@ class AwkwardGradients {
   std::vector<bool> is_zero_;
 };
 
+// Returns the square gradient of a layer between ReLUs, whose examples have very unequal losses.
+// Its entries' sizes are far from products of a row's and a column's.
+std::vector<double> SaturatedGradient(int seed, int side);
+
 Arena ArenaOf(std::vector<double> values, DType type);
 std::vector<double> DoublesOf(Buffer values);
 

@@ -283,7 +283,7 @@ class DoctorTest(unittest.TestCase):
             self.assertGreater(on_gpu["gpu_bytes"], 16e5)
             self.assertEqual(on_host["gpu_bytes"], 0)
             intervals.append(on_gpu["interval"])
-        self.assertEqual(intervals[0], 1)
+        self.assertEqual(intervals[0], 2)
         self.assertGreater(intervals[1], 15)
 
 

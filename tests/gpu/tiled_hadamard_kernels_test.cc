@@ -89,6 +89,18 @@ TEST_F(TiledHadamardKernelsTest, EveryTypeAndWidthOnAwkwardGradients) {
   }
 }
 
+TEST_F(TiledHadamardKernelsTest, ScalesThatOvershootAreFoundAgain) {
+  constexpr int kSide = 136;
+  for (int seed = 0; seed < 3; ++seed) {
+    const Arena values = ArenaOf(SaturatedGradient(seed, kSide), DType::kF32);
+    std::vector<Twins> gradients;
+    const Twins& twins = gradients.emplace_back(values.count(), DType::kF32);
+    ops::Copy(values.buffer(), twins.host.buffer());
+    twins.Upload();
+    ExpectTilesAsOnHost({4, {{0, kSide, kSide}}}, gradients);
+  }
+}
+
 TEST_F(TiledHadamardKernelsTest, MoreTensorsAndMessagesThanALaunchTakes) {
   constexpr int64_t kEntries = int64_t{16} * 20;
   for (const auto& [tensors, messages] : {std::pair(50, 1), {1, 66}}) {

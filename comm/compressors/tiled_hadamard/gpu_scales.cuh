@@ -23,7 +23,32 @@ class SharedScales {
   __device__ void Find(const Tile& tile, const Entries& entries, uint8_t* message) {
     StageMagnitudes(tile, entries);
     __syncthreads();
-    for (int row = Thread(); row < tile.height; row += cuda::kThreads) FindRowUnit(tile, row);
+    FindWithin(kWideReach, tile, message);
+    if (Thread() < tile.width && ColumnOvershoots(tile, Thread())) atomicMax(&overshoots_, 1);
+    __syncthreads();
+    const bool overshoots = overshoots_ != 0;
+    __syncthreads();
+    if (overshoots) FindWithin(kNarrowReach, tile, message);
+  }
+
+  // Returns an entry divided by its scales, or its mark.
+  __device__ float Normalized(float value, Position position) const {
+    const float of_row = row_factors_[position.row];
+    const float of_column = column_factors_[position.column];
+    const int32_t magnitude = device::BitCast<int32_t>(value) & kMagnitudeBits;
+    if (magnitude >= kInfiniteMagnitude) return device::BitCast<float>(kNanMark);
+    if (magnitude != 0) return value * of_row * of_column;
+    return device::BitCast<float>(of_row > 0 && of_column > 0 ? kZeroMark : 0);
+  }
+
+ private:
+  static __device__ int Thread() { return static_cast<int>(threadIdx.x); }
+
+  // A narrower reach only raises the rows' exponents, so the tile's needs no reset.
+  __device__ void FindWithin(int reach, const Tile& tile, uint8_t* message) {
+    for (int row = Thread(); row < tile.height; row += cuda::kThreads) {
+      FindRowUnit(tile, row, reach);
+    }
     __syncthreads();
     const int column = Thread();
     const float unit = column < tile.width ? ColumnUnit(SumOfColumn(tile, column)) : 0;
@@ -42,18 +67,16 @@ class SharedScales {
     __syncthreads();
   }
 
-  // Returns an entry divided by its scales, or its mark.
-  __device__ float Normalized(float value, Position position) const {
-    const float of_row = row_factors_[position.row];
-    const float of_column = column_factors_[position.column];
-    const int32_t magnitude = device::BitCast<int32_t>(value) & kMagnitudeBits;
-    if (magnitude >= kInfiniteMagnitude) return device::BitCast<float>(kNanMark);
-    if (magnitude != 0) return value * of_row * of_column;
-    return device::BitCast<float>(of_row > 0 && of_column > 0 ? kZeroMark : 0);
+  __device__ bool ColumnOvershoots(const Tile& tile, int column) const {
+    const OvershootTest overshoots(device::BitCast<float>(largest_), tile.height);
+    const float factor = column_factors_[column];
+    bool found = false;
+#pragma unroll 8
+    for (int row = 0; row < tile.height; ++row) {
+      found |= Magnitude(tile, row, column) != 0 && overshoots(row_factors_[row], factor);
+    }
+    return found;
   }
-
- private:
-  static __device__ int Thread() { return static_cast<int>(threadIdx.x); }
 
   // Rows lie an odd number of words apart, so that the threads of a warp read different banks.
   static __device__ int Pitch(const Tile& tile) { return RoundUp(tile.width, kRowSums) + 2; }
@@ -77,7 +100,11 @@ class SharedScales {
   __device__ void StageMagnitudes(const Tile& tile, const Entries& entries) {
     constexpr int kLoads = 8;  // that a thread has under way
     constexpr int kStep = kOwn * cuda::kThreads;
-    if (Thread() == 0) tile_exponent_ = kLeastTileExponent;
+    if (Thread() == 0) {
+      tile_exponent_ = kLeastTileExponent;
+      largest_ = 0;
+      overshoots_ = 0;
+    }
     for (int first = kOwn * Thread(); first < tile.entries(); first += kLoads * kStep) {
       float values[kLoads][kOwn];
 #pragma unroll
@@ -98,7 +125,7 @@ class SharedScales {
     }
   }
 
-  __device__ void FindRowUnit(const Tile& tile, int row) {
+  __device__ void FindRowUnit(const Tile& tile, int row, int reach) {
     int32_t largest = 0;
     int32_t sum = 0;
     int32_t count = 0;
@@ -109,10 +136,11 @@ class SharedScales {
         count += bits != 0 ? 1 : 0;
       });
     }
-    const int exponent = RowExponent(largest, sum, count);
+    const int exponent = RowExponent(largest, sum, count, reach);
     row_exponents_[row] = exponent;
     row_factors_[row] = PowerOfTwo(-exponent);
     atomicMax(&tile_exponent_, exponent);
+    atomicMax(&largest_, largest << 16);
   }
 
   __device__ float SumOfColumn(const Tile& tile, int column) const {
@@ -173,6 +201,8 @@ class SharedScales {
   float row_squares_[kMostRows];
   int row_exponents_[kMostRows];
   int tile_exponent_;
+  int largest_;  // the bits of the tile's largest magnitude
+  int overshoots_;
   alignas(4) uint16_t magnitudes_[kMostEntries + 2 * kMostRows];
 };
 

@@ -110,24 +110,9 @@ class StagedTile {
         values_(memory) {}
 
   // Copies the tile from `matrix`, and writes the exponent and the scales of its message.
-  HWY_NOINLINE void FindScales(const Buffer& matrix, uint8_t* message) {
-    std::fill_n(column_units_, pitch_, 0.0F);
-    std::fill_n(column_squares_, pitch_, 0.0F);
-    std::fill_n(std::fill_n(is_padding_, tile_.width, 0), pitch_ - tile_.width, 1);
-    // Each step takes several groups of a narrow tile, so that none waits for its own result.
-    const int band = tiles::kMostColumns / pitch_ * kGroup;
-    for (int first = 0; first < rows_; first += band) {
-      const int end = std::min(first + band, rows_);
-      CopyRows(matrix, first, end);
-      for (int row = first; row < end; row += kGroup) FindRowExponents(row);
-      for (int row = first; row < end; row += kGroup) AddToColumnUnits(row);
-    }
-    for (int column = 0; column < pitch_; ++column) {
-      column_units_[column] = tiles::ColumnUnit(column_units_[column]);
-    }
-    InvertOrZero(column_units_, pitch_, column_factors_);
-    for (int row = 0; row < rows_; row += kGroup) AddSquares(row);
-    WriteScales(message);
+  HWY_INLINE void FindScales(const Buffer& matrix, uint8_t* message) {
+    FindScalesWithin(tiles::kWideReach, matrix, message);
+    if (Overshoots()) FindScalesWithin(tiles::kNarrowReach, matrix, message);
   }
 
   // Writes a row divided by its scales, with marks for its special entries, and then up to
@@ -169,6 +154,53 @@ class StagedTile {
 
   // It stands in for an entry that is not finite, and has the magnitude 0.
   static constexpr int32_t kStagedNan = 1;
+
+  HWY_NOINLINE void FindScalesWithin(int reach, const Buffer& matrix, uint8_t* message) {
+    std::fill_n(column_units_, pitch_, 0.0F);
+    std::fill_n(column_squares_, pitch_, 0.0F);
+    std::fill_n(std::fill_n(is_padding_, tile_.width, 0), pitch_ - tile_.width, 1);
+    // Each step takes several groups of a narrow tile, so that none waits for its own result.
+    const int band = tiles::kMostColumns / pitch_ * kGroup;
+    for (int first = 0; first < rows_; first += band) {
+      const int end = std::min(first + band, rows_);
+      CopyRows(matrix, first, end);
+      for (int row = first; row < end; row += kGroup) FindRowExponents(row, reach);
+      for (int row = first; row < end; row += kGroup) AddToColumnUnits(row);
+    }
+    for (int column = 0; column < pitch_; ++column) {
+      column_units_[column] = tiles::ColumnUnit(column_units_[column]);
+    }
+    InvertOrZero(column_units_, pitch_, column_factors_);
+    for (int row = 0; row < rows_; row += kGroup) AddSquares(row);
+    WriteScales(message);
+  }
+
+  // `count` is a multiple of kGroup.
+  static HWY_INLINE float LeastPositive(const float* values, int count) {
+    const RowLanes::Tag d;
+    auto least = hn::Inf(d);
+    for (int i = 0; i < count; i += RowLanes::kCount) {
+      const auto x = RowLanes::Load(values + i).v;
+      least = hn::IfThenElse(hn::Gt(x, hn::Zero(d)), hn::Min(least, x), least);
+    }
+    return hn::GetLane(hn::MinOfLanes(d, least));
+  }
+
+  // Zeros do not count, since they get no error. Most rows pass even with the largest column.
+  HWY_NOINLINE bool Overshoots() const {
+    const tiles::OvershootTest overshoots(device::BitCast<float>(largest_), tile_.height);
+    const float of_largest_column = LeastPositive(column_factors_, pitch_);
+    if (!overshoots(LeastPositive(row_factors_, rows_), of_largest_column)) return false;
+    for (int row = 0; row < tile_.height; ++row) {
+      if (!overshoots(row_factors_[row], of_largest_column)) continue;
+      for (int column = 0; column < tile_.width; ++column) {
+        const bool is_zero =
+            (device::BitCast<int32_t>(Row(row)[column]) & tiles::kMagnitudeBits) == 0;
+        if (!is_zero && overshoots(row_factors_[row], column_factors_[column])) return true;
+      }
+    }
+    return false;
+  }
 
   HWY_INLINE float* Row(int row) const { return values_ + int64_t{row} * pitch_; }
 
@@ -259,7 +291,7 @@ class StagedTile {
     }
   }
 
-  HWY_INLINE void FindRowExponents(int first) {
+  HWY_INLINE void FindRowExponents(int first, int reach) {
     int32_t largest[kGroup];
     const Irregularity irregularity = FindLargest(first, largest);
     irregularities_[first / kGroup] = irregularity;
@@ -279,7 +311,8 @@ class StagedTile {
     std::fill_n(counts, kGroup, tile_.width);
     if (irregularity != kNone) ReduceMagnitudes(first, one_unless_zero, add, counts);
     for (int row = 0; row < kGroup; ++row) {
-      const int exponent = tiles::RowExponent(largest[row] >> 16, sums[row], counts[row]);
+      const int exponent = tiles::RowExponent(largest[row] >> 16, sums[row], counts[row], reach);
+      largest_ = std::max(largest_, largest[row]);
       row_exponents_[first + row] = exponent;
       row_factors_[first + row] = tiles::PowerOfTwo(-exponent);
     }
@@ -380,6 +413,7 @@ class StagedTile {
   const int pitch_;
   const int rows_;
   float* const values_;
+  int32_t largest_ = 0;  // the bits of the tile's largest magnitude
 
   // The factors are the inverses of the first round's units, and then those of the scales.
   alignas(64) float row_factors_[tiles::kMostRows];

@@ -8,11 +8,16 @@
 //   S_i  = sum_j v_ij^2      the row's scale is 2^e_i sqrt(S_i)
 //   T_j  = sum_i v_ij^2/S_i  the column's scale is c_j sqrt(T_j)
 //
+// Where sizes are far from products of a row's and a column's, as behind a saturated softmax, the
+// scales can promise an entry much more than the tile's largest. Its error would then swamp the
+// tile. So both rounds are repeated in that case, with each e_i near its row's largest exponent.
+//
 // A sum over a column begins at the top. One over a row has kRowSums partial sums, by j modulo
 // that, whose second half is added to the first again and again.
 #ifndef COMM_COMPRESSORS_TILED_HADAMARD_SCALES_H_
 #define COMM_COMPRESSORS_TILED_HADAMARD_SCALES_H_
 
+#include <cmath>
 #include <cstdint>
 
 #include "comm/compressors/tiled_hadamard/minifloat.h"
@@ -31,14 +36,17 @@ inline constexpr int32_t kInfiniteMagnitude = 0x7F800000;
 inline constexpr int kLeastTileExponent = -63;
 inline constexpr int kMostExponent = 126;
 
+// How many octaves e_i may lie below its row's largest exponent, at first and in a repetition.
+inline constexpr int kWideReach = 20;
+inline constexpr int kNarrowReach = 3;
+
 // Returns e_i, from the bits of the magnitudes as bfloat16: their largest, their sum, and how many
 // are not 0. No u_ij exceeds 2^22.
-STARLING_HOST_DEVICE int RowExponent(int32_t largest, int32_t sum, int32_t count) {
+STARLING_HOST_DEVICE int RowExponent(int32_t largest, int32_t sum, int32_t count, int reach) {
   constexpr int kMantissa = 7;
-  constexpr int kMostBelowLargest = 20 << kMantissa;
   const auto mean =
       static_cast<int32_t>(static_cast<float>(sum) / static_cast<float>(count > 1 ? count : 1));
-  const int32_t least = largest - kMostBelowLargest;
+  const int32_t least = largest - (reach << kMantissa);
   const int exponent = ((mean > least ? mean : least) >> kMantissa) - kFloatBias;
   const int bounded = exponent < kMostExponent ? exponent : kMostExponent;
   return bounded > -kMostExponent ? bounded : -kMostExponent;
@@ -78,6 +86,23 @@ STARLING_HOST_DEVICE float ColumnScale(int code) { return ScaleFormat().Widen(co
 STARLING_HOST_DEVICE float RowScale(int code, int tile_exponent) {
   return ScaleFormat().Widen(code) * PowerOfTwo(tile_exponent);
 }
+
+// Tells whether an entry's scales promise over twice the tile's largest magnitude.
+class OvershootTest {
+ public:
+  // Over its scales, a typical entry is 2^40 / sqrt(rows).
+  STARLING_HOST_DEVICE OvershootTest(float largest, int rows)
+      : largest_(largest), least_(0x1p39F / std::sqrt(static_cast<float>(rows))) {}
+
+  // Takes the inverses of the scales.
+  STARLING_HOST_DEVICE bool operator()(float of_row, float of_column) const {
+    return largest_ * of_row * of_column < least_;
+  }
+
+ private:
+  float largest_;
+  float least_;
+};
 
 STARLING_HOST_DEVICE bool IsTileExponent(int32_t word) {
   return word >= kLeastTileExponent && word <= kMostExponent;

@@ -93,6 +93,13 @@ TEST(TiledHadamardTest, EqualScalesCostAlmostNoPrecision) {
   }
 }
 
+TEST(TiledHadamardTest, ScalesThatFitBadlyDoNotSwampAGradientAtFourBits) {
+  for (int seed = 0; seed < 100; ++seed) {
+    const Matrix values = SaturatedGradient(seed, 64);
+    EXPECT_LT(SquaredNorm(ErrorOf(4, values, 64)), SquaredNorm(values)) << seed;
+  }
+}
+
 TEST(TiledHadamardTest, AMatrixOf512By512TakesUnder4Point3Bits) {
   const int64_t bytes = CodecWithBits(4).LayoutOf({{0, 512, 512}}).bytes();
   EXPECT_EQ(bytes, 16 * (4 + 128 + 128 + 64 * (4 + 128)));

@@ -204,8 +204,8 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
     def __setattr__(self, name: str, value: Any) -> None:
         if name in BUFFER_FLAGS and self._replicas is not None:
             self._replicas.set_attribute(name, value)
-            if name == "require_forward_param_sync":  # It is read from DDP, which changes it.
-                return
+            if name == "require_forward_param_sync" and self._replicas.ddp is not None:
+                return  # It is read from DDP, which changes it.
         super().__setattr__(name, value)
 
     def _inner_ddp(self) -> DistributedDataParallel | None:
