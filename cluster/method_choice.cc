@@ -27,7 +27,9 @@ constexpr double kMsPerFragmentOnGpu = 0.5;
 constexpr double kMsPerTurn = 1;
 
 // At 1 bit, some ordinary programs fall behind one worker (docs/benchmarks.md).
+// At 2 bits, SGD at its best rate diverges with 16 nodes.
 constexpr int kWidthsOfAuto[] = {8, 4, 3, 2};
+constexpr int kMostNodesAtTwoBits = 8;
 
 // The time of encoding and decoding, as bytes moved for each parameter. On a GPU it is an estimate.
 constexpr double kBytesOfCodec = 40;
@@ -206,7 +208,10 @@ std::vector<MethodCandidate> CandidatesOfAuto(const JobMeasurement& job, const M
     const double share = kBfloat16Bytes / model.item_bytes;
     candidates.push_back(AllReduceCandidate(kBfloat16Method, share, MsToMove(converted, model)));
   }
-  for (const int bits : kWidthsOfAuto) candidates.push_back(QuantizedCandidate(bits, model));
+  for (const int bits : kWidthsOfAuto) {
+    if (bits == 2 && CountNodes(job) > kMostNodesAtTwoBits) continue;
+    candidates.push_back(QuantizedCandidate(bits, model));
+  }
   recipe.exchange_mb = (CountNodes(job) - 1) * model.message_mb;
   recipe.compression_ms = EstimatedCompressionMs(job, model, recipe.fragments);
   recipe.turn_ms = kMsPerTurn;

@@ -159,6 +159,14 @@ TEST(MethodChoice, ANodeHasThePaceOfItsSlowestProcess) {
   EXPECT_LT(unequal.speedup, 0.6 * equal.speedup);
 }
 
+TEST(MethodChoice, MoreThanEightNodesGetAtLeastThreeBits) {
+  for (const int nodes : {8, 9}) {
+    const JobMeasurement job = NodesAt(nodes, 1, 1);
+    const std::vector<MethodCandidate> candidates = CandidatesFor(job);
+    EXPECT_EQ(candidates[candidates.size() - 2](job).bits, nodes == 8 ? 2 : 3);
+  }
+}
+
 TEST(MethodChoice, ManyNodesBearALongWaitBeforeTheyTakeTheRecipe) {
   const auto method_at_wait = [](int nodes, double wait_in_steps) {
     JobMeasurement job = NodesAt(nodes, 1, 1);
