@@ -52,6 +52,8 @@ def _describe(bucket: dist.GradBucket) -> Bucket:
 
 
 class BucketSize(NamedTuple):
+    """What the choice of a method needs to know of a bucket."""
+
     entries: int
     bytes: int
 
