@@ -6,7 +6,6 @@
 #include <cstdint>
 #include <memory>
 
-#include "absl/status/status.h"
 #include "absl/types/span.h"
 #include "comm/compressor.h"
 #include "core/buffer.h"
@@ -39,23 +38,6 @@ class CompressorKernels {
                                 uint64_t shared, Buffer out, Buffer scratch) const {
     AddDecoded(messages, shared, out, scratch);
   }
-};
-
-// A second base class of CompressorKernels whose launches do not grow with the number of tensors.
-// `tensors` are ranges of the values, with only zeros between them, and their messages follow each
-// other. Messages may also lie in page-locked memory of the host.
-class KernelsAcrossTensors {
- public:
-  virtual ~KernelsAcrossTensors() = default;
-
-  // Writes the message, and subtracts from `values` what it decodes to.
-  virtual void EncodeAndSubtract(absl::Span<const Range> tensors, Buffer values,
-                                 Buffer message) const = 0;
-  virtual void AddDecodedTensors(absl::Span<const Range> tensors, absl::Span<const Source> messages,
-                                 Buffer out) const = 0;
-
-  // Returns once the host may use its messages again.
-  virtual absl::Status Await() const = 0;
 };
 
 // A second base class of a Compressor that has kernels.

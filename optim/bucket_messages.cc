@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "absl/strings/str_cat.h"
+#include "comm/block_layout.h"
 #include "core/device/arena.h"
 #include "core/device/device.h"
 #include "core/ops/ops.h"
@@ -24,7 +26,6 @@ BucketMessages::BucketMessages(const Worker& worker, uint16_t stream, DType type
       worker_(worker.id),
       type_(type),
       kernels_(worker.mixing.kernels),
-      across_tensors_(dynamic_cast<const KernelsAcrossTensors*>(kernels_)),
       encodes_on_device_(worker.mixing.encodes_on_device && kernels_ != nullptr) {
   int tensor = 0;
   int64_t end = 0;
@@ -39,6 +40,17 @@ BucketMessages::BucketMessages(const Worker& worker, uint16_t stream, DType type
     ranges_.push_back({begin, end - begin});
   }
   first_.push_back(tensor);
+  const auto* const blockwise = dynamic_cast<const BlockwiseCompressor*>(&compressor_);
+  if (blockwise == nullptr || compressor_.residual() != Compressor::Residual::kNone) return;
+  for (int bucket = 0; bucket < static_cast<int>(ranges_.size()); ++bucket) {
+    std::vector<FlatMatrix> matrices;
+    ForEachTensor(bucket, [&](const Part& part) {
+      matrices.push_back(AsMatrix(part.elements.offset, part.tensor));
+    });
+    const BlockLayout blocks(blockwise, matrices, type_);
+    runs_.emplace_back();
+    if (blocks.bytes() > 0) runs_.back() = blocks.RunsIn({0, blocks.bytes()});
+  }
 }
 
 uint64_t BucketMessages::SharedStream(int64_t round, int tensor) const {
@@ -55,10 +67,10 @@ void BucketMessages::ForEachTensor(int bucket, absl::FunctionRef<void(const Part
   }
 }
 
-std::vector<Range> BucketMessages::TensorsOf(int bucket) const {
-  std::vector<Range> tensors;
-  ForEachTensor(bucket, [&](const Part& part) { tensors.push_back(part.elements); });
-  return tensors;
+const BlockCodec* BucketMessages::CodecOfRuns(Place place) const {
+  if (runs_.empty()) return nullptr;
+  if (place == Place::kHost) return dynamic_cast<const BlockCodec*>(&compressor_);
+  return dynamic_cast<const BlockCodec*>(kernels_);
 }
 
 absl::StatusOr<bool> BucketMessages::UsesKernels(const Buffer& buffer) {
@@ -92,6 +104,10 @@ absl::Status BucketMessages::EncodeOnDevice(const TensorInfo& tensor, Buffer val
 
 absl::Status BucketMessages::EncodeTensors(int64_t round, int bucket, Buffer values,
                                            Buffer message) {
+  if (const BlockCodec* const codec = CodecOfRuns(values.place)) {
+    codec->EncodeBlocks(runs_[bucket], values, SharedStream(round, 0), message);
+    return absl::OkStatus();
+  }
   absl::Status status;
   ForEachTensor(bucket, [&](const Part& part) {
     if (!status.ok()) return;
@@ -112,6 +128,13 @@ absl::Status BucketMessages::EncodeTensors(int64_t round, int bucket, Buffer val
 
 absl::Status BucketMessages::AddTensors(int64_t round, int bucket,
                                         absl::Span<const Source> messages, Buffer out) {
+  if (const BlockCodec* const codec = CodecOfRuns(out.place)) {
+    const uint64_t shared = SharedStream(round, 0);
+    if (codec->DecodeBlocks(runs_[bucket], messages, shared, /*adds=*/true, out)) {
+      return absl::OkStatus();
+    }
+    return absl::DataLossError(absl::StrCat("a message for bucket ", bucket, " is damaged"));
+  }
   absl::Status status;
   parts_.assign(messages.begin(), messages.end());
   ForEachTensor(bucket, [&](const Part& part) {
@@ -141,23 +164,9 @@ absl::Status BucketMessages::Encode(int64_t round, int bucket, Buffer values, Bu
                      });
 }
 
-absl::Status BucketMessages::EncodeAndSubtract(int64_t round, int bucket, Buffer values,
-                                               Buffer message) {
-  if (values.place == Place::kDevice && spans_tensors()) {
-    across_tensors_->EncodeAndSubtract(TensorsOf(bucket), values, message);
-    return absl::OkStatus();
-  }
-  RETURN_IF_ERROR(Encode(round, bucket, values, message));
-  return AddDecoded(round, bucket, {{-1, message}}, values);
-}
-
 absl::Status BucketMessages::AddDecoded(int64_t round, int bucket,
                                         absl::Span<const Source> messages, Buffer out) {
   if (out.place == Place::kVirtual) return absl::OkStatus();
-  if (out.place == Place::kDevice && spans_tensors()) {
-    across_tensors_->AddDecodedTensors(TensorsOf(bucket), messages, out);
-    return absl::OkStatus();
-  }
   ASSIGN_OR_RETURN(const bool by_kernels, UsesKernels(out));
   if (out.place == Place::kHost || by_kernels) return AddTensors(round, bucket, messages, out);
   std::vector<HostDetour::Operand> operands = {{out, HostDetour::Access::kReadWrite}};

@@ -68,7 +68,7 @@ class StreamControl : public OverlapControl {
   virtual void SetSendsFromHost() = 0;
 
   // Moves the state between the host and x's GPU, also while an exchange is in flight. That needs
-  // the above and the compressor one_bit. If there is no room, nothing changes.
+  // the above and tiled_hadamard or one_bit. If there is no room, nothing changes.
   virtual absl::Status MoveState(Place place) = 0;
   virtual Place state_place() const = 0;
 

@@ -78,7 +78,6 @@ absl::Status AdaptToSgd(MixingPlan* plan) {
   ASSIGN_OR_RETURN(plan->compressor,
                    Registry<Compressor>::Global().Create(mixing.compressor(), {}));
   plan->compressor_config = mixing.compressor();
-  plan->stretches_messages = true;
   return absl::OkStatus();
 }
 

@@ -38,7 +38,6 @@ struct MixingPlan {
   std::unique_ptr<Topology> topology;            // null if the algorithm takes none
   std::unique_ptr<const Compressor> compressor;  // null if messages carry whole vectors
   PluginRef compressor_config;                   // the config's, unless AdaptToSgd has changed it
-  bool stretches_messages = false;               // whether it has
 
   // From PlanSteps.
   int64_t steps = 0;      // of the whole run

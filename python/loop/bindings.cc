@@ -70,7 +70,6 @@ std::shared_ptr<LoopPlan> MakePlan(const py::kwargs& given) {
   request.saves_gpu_memory = given["saves_gpu_memory"].cast<bool>();
   request.narrow_vectors = given["narrow_vectors"].cast<bool>();
   request.tunes_interval = given["tunes_interval"].cast<bool>();
-  request.keeps_all_errors = given["keeps_all_errors"].cast<bool>();
   request.has_mostly_embeddings = given["has_mostly_embeddings"].cast<bool>();
   for (const std::string& name : given["half_types"].cast<std::vector<std::string>>()) {
     const DType half = name == "F16" ? DType::kF16 : DType::kBF16;

@@ -227,7 +227,6 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
   }
   if (!plan->members) plan->subgroups = SubgroupsOf(plan->topology.get());
   RETURN_IF_ERROR(Classify(plan));
-  plan->keeps_all_errors = request.keeps_all_errors && !plan->stretches_messages;
   plan->has_mostly_embeddings = request.has_mostly_embeddings;
   const bool is_gossip = config.algorithm().name() == "gossip";
   plan->may_join_updates =

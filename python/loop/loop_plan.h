@@ -38,11 +38,10 @@ struct LoopRequest {
   std::optional<bool> offload;
   bool deterministic = false;
 
-  bool saves_gpu_memory = false;  // All workers are on GPUs, and may work piece by piece.
-  bool narrow_vectors = false;    // x and g have the type of mixing.precision.
-  bool inner_is_sgd = false;      // The torch optimizer, if any, is SGD.
-  bool tunes_interval = false;    // The loop chooses the interval, as under method="auto".
-  bool keeps_all_errors = false;  // Error feedback forgets nothing, whatever mixing.memory says.
+  bool saves_gpu_memory = false;       // All workers are on GPUs, and may work piece by piece.
+  bool narrow_vectors = false;         // x and g have the type of mixing.precision.
+  bool inner_is_sgd = false;           // The torch optimizer, if any, is SGD.
+  bool tunes_interval = false;         // The loop chooses the interval, as under method="auto".
   bool has_mostly_embeddings = false;  // as in StreamControl
 
   std::vector<DType> stored_types;  // by tensor, in the model; may be empty without 16-bit ones
@@ -92,7 +91,6 @@ struct LoopPlan : MixingPlan {
   // These matter only to a StreamControl.
   int64_t fragments = 1;
   bool may_scale_progress = false;
-  bool keeps_all_errors = false;
   bool has_mostly_embeddings = false;
   std::vector<DType> stored_types;
 };

@@ -70,7 +70,6 @@ absl::StatusOr<std::unique_ptr<LoopWorker>> LoopWorker::Start(
     worker->stream_control_->SetStoredTypes(plan->stored_types);
     if (members != nullptr && plan->on_gpu) worker->stream_control_->SetSendsFromHost();
     if (plan->has_mostly_embeddings) worker->stream_control_->SetMostlyEmbeddings();
-    if (plan->keeps_all_errors) parts.worker.mixing.memory = 1;
   }
   parts.worker.sum_over_shards = std::move(peers.sum_over_shards);
   parts.worker.outcome = &worker->outcome_;

@@ -149,47 +149,6 @@ class TorchKernels : public CompressorKernels {
   const std::string add_decoded_;
 };
 
-std::vector<double> OffsetsAndCounts(absl::Span<const Range> tensors) {
-  std::vector<double> numbers;
-  for (const Range& tensor : tensors) {
-    numbers.push_back(static_cast<double>(tensor.offset));
-    numbers.push_back(static_cast<double>(tensor.count));
-  }
-  return numbers;
-}
-
-// Adds the operations of one_bit that span tensors (starling/_base/gpu/_one_bit.py).
-class OneBitTorchKernels final : public TorchKernels, public KernelsAcrossTensors {
- public:
-  explicit OneBitTorchKernels(const std::string& config)
-      : TorchKernels(config),
-        encode_and_subtract_("encode_and_subtract " + config),
-        add_decoded_tensors_("add_decoded_tensors " + config) {}
-
-  void EncodeAndSubtract(absl::Span<const Range> tensors, Buffer values,
-                         Buffer message) const override {
-    torch.run(encode_and_subtract_.c_str(), OffsetsAndCounts(tensors), {values, message});
-  }
-  void AddDecodedTensors(absl::Span<const Range> tensors, absl::Span<const Source> messages,
-                         Buffer out) const override {
-    std::vector<double> numbers = OffsetsAndCounts(tensors);
-    std::vector<Buffer> buffers = {out};
-    for (const Source& message : messages) {
-      numbers.push_back(message.weight);
-      buffers.push_back(message.values);
-    }
-    torch.run(add_decoded_tensors_.c_str(), numbers, buffers);
-  }
-  absl::Status Await() const override {
-    torch.run("await_stream", {}, {});
-    return absl::OkStatus();
-  }
-
- private:
-  const std::string encode_and_subtract_;
-  const std::string add_decoded_tensors_;
-};
-
 // The operations of a compressor on runs of blocks (starling/_base/gpu/_blockwise.py).
 class BlockwiseTorchKernels final : public BlockKernels {
  public:
@@ -263,7 +222,6 @@ std::unique_ptr<CompressorKernels> TorchKernelsOf(const PluginRef& compressor,
   const bool is_known = google::protobuf::util::MessageToJsonString(compressor, &config).ok() &&
                         torch.run(("knows " + config).c_str(), {}, {}) != 0;
   if (!is_known) return nullptr;
-  if (compressor.name() == "one_bit") return std::make_unique<OneBitTorchKernels>(config);
   if (const auto* const blockwise = dynamic_cast<const BlockwiseCompressor*>(&on_host)) {
     return std::make_unique<BlockwiseTorchKernels>(blockwise, config);
   }

@@ -48,7 +48,6 @@ class PlanRequest(TypedDict, total=False):
     narrow_vectors: bool
     rehearse: bool
     inner_is_sgd: bool
-    keeps_all_errors: bool
     has_mostly_embeddings: bool
     half_types: Sequence[str]  # by tensor: "BF16", "F16" or ""
     tunes_interval: bool

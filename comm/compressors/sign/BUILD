@@ -23,7 +23,6 @@ plugin_library(
     test_deps = ["//comm/testing:compressor_conformance"],
     deps = [
         ":one_bit_cc_proto",
-        "//comm:chunkwise_compressor",
         "//comm:compressor_kernels",
         "//comm/compressors:codes",
         "//comm/compressors:messages",

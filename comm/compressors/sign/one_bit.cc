@@ -17,7 +17,6 @@
 #include <limits>
 #include <memory>
 
-#include "comm/chunkwise_compressor.h"
 #include "comm/compressor.h"
 #include "comm/compressors/codes.h"
 #include "comm/compressors/messages.h"
@@ -33,7 +32,7 @@ namespace {
 
 using built_in::OneBitConfig;
 
-class OneBit final : public Compressor, public ChunkwiseCompressor {
+class OneBit final : public Compressor {
  public:
   static absl::StatusOr<std::unique_ptr<Compressor>> Create(const OneBitConfig& config,
                                                             const Context&) {
@@ -54,7 +53,7 @@ class OneBit final : public Compressor, public ChunkwiseCompressor {
     uint8_t* to = message.as<uint8_t>().data();
     for (int64_t begin = 0; begin < values.count; begin += chunk_) {
       const int64_t count = std::min(chunk_, values.count - begin);
-      EncodeChunk(values.Slice(begin, count), centred.buffer().Slice(0, count), to, {}, {});
+      EncodeChunk(values.Slice(begin, count), centred.buffer().Slice(0, count), to);
       to += ChunkBytes(count, values.type);
     }
   }
@@ -62,43 +61,27 @@ class OneBit final : public Compressor, public ChunkwiseCompressor {
   absl::Status AddDecoded(const TensorInfo& tensor, absl::Span<const Source> messages, uint64_t,
                           Buffer out) const override {
     RETURN_IF_ERROR(CheckLengths("one_bit", tensor, messages, Bytes(tensor, out.type)));
+    const auto add_chunk = out.type == DType::kF32 ? AddChunk<float> : AddChunk<double>;
     int64_t offset = 0;
     for (int64_t begin = 0; begin < out.count; begin += chunk_) {
       const Buffer part = out.Slice(begin, std::min(chunk_, out.count - begin));
       for (const Source& message : messages) {
         const uint8_t* const from = static_cast<const uint8_t*>(message.values.data) + offset;
-        if (!AddDecodedChunk(from, message.weight, part, {})) {
-          return DamagedMessage("one_bit", tensor);
-        }
+        if (!add_chunk(from, message.weight, part)) return DamagedMessage("one_bit", tensor);
       }
       offset += ChunkBytes(part.count, out.type);
     }
     return absl::OkStatus();
   }
 
-  int64_t chunk() const override { return chunk_; }
+  Residual residual() const override { return Residual::kBrief; }
   bool stretches() const override { return stretches_; }
 
-  int64_t ChunkBytes(int64_t count, DType type) const override {
+ private:
+  static int64_t ChunkBytes(int64_t count, DType type) {
     return int64_t{2} * SizeOf(type) + PackedBytes(count, 1);
   }
 
-  // Each of the three loops fetches some of the upcoming chunks.
-  void EncodeAndSubtract(Buffer values, Buffer scratch, uint8_t* message,
-                         UpcomingChunks upcoming) const override {
-    const size_t first = (upcoming.size() + 1) / 3;
-    const size_t second = (upcoming.size() + 2) / 3;
-    EncodeChunk(values, scratch, message, upcoming.first(first), upcoming.subspan(first, second));
-    AddDecodedChunk(message, -1, values, upcoming.subspan(first + second));
-  }
-
-  bool AddDecodedChunk(const uint8_t* message, double weight, Buffer out,
-                       UpcomingChunks upcoming) const override {
-    const auto add = out.type == DType::kF32 ? AddChunk<float> : AddChunk<double>;
-    return add(message, weight, out, upcoming);
-  }
-
- private:
   static int64_t CountOnes(const uint8_t* bytes, int64_t count) {
     size_t ones = 0;
     int64_t at = 0;
@@ -117,23 +100,21 @@ class OneBit final : public Compressor, public ChunkwiseCompressor {
     return std::clamp(ops::Dot(centred, centred) / carried, 1.0, kMostStretch);
   }
 
-  void EncodeChunk(Buffer values, Buffer centred, uint8_t* to, UpcomingChunks during_mean,
-                   UpcomingChunks during_signs) const {
+  void EncodeChunk(Buffer values, Buffer centred, uint8_t* to) const {
     if (values.type == DType::kF32) {
-      EncodeChunkAs<float>(values, centred, to, during_mean, during_signs);
+      EncodeChunkAs<float>(values, centred, to);
     } else {
-      EncodeChunkAs<double>(values, centred, to, during_mean, during_signs);
+      EncodeChunkAs<double>(values, centred, to);
     }
   }
 
   template <typename T>
-  void EncodeChunkAs(Buffer values, Buffer centred, uint8_t* to, UpcomingChunks during_mean,
-                     UpcomingChunks during_signs) const {
+  void EncodeChunkAs(Buffer values, Buffer centred, uint8_t* to) const {
     std::array<T, 2> means;
     uint8_t* const bits = to + sizeof(means);
-    const double mean = SubtractMean(values, centred, during_mean);
+    const double mean = SubtractMean(values, centred);
     // The distances from the mean have the same sum on both sides.
-    const double distances = TakeSigns(centred, bits, during_signs) / 2;
+    const double distances = TakeSigns(centred, bits) / 2;
     const int64_t below = CountOnes(bits, PackedBytes(values.count, 1));
     const int64_t above = values.count - below;
     const double up = distances / std::max(static_cast<double>(above), 1.0);
@@ -148,13 +129,13 @@ class OneBit final : public Compressor, public ChunkwiseCompressor {
   }
 
   template <typename T>
-  static bool AddChunk(const uint8_t* from, double weight, Buffer out, UpcomingChunks upcoming) {
+  static bool AddChunk(const uint8_t* from, double weight, Buffer out) {
     std::array<T, 2> means;
     std::memcpy(means.data(), from, sizeof(means));
     const bool are_ordered = means[0] >= means[1] && means[1] >= std::numeric_limits<T>::lowest();
     if (!are_ordered) return false;  // This also refuses NaN.
     const T factor = static_cast<T>(weight);
-    AddByBit(from + sizeof(means), factor * means[0], factor * means[1], out, upcoming);
+    AddByBit(from + sizeof(means), factor * means[0], factor * means[1], out);
     return true;
   }
 

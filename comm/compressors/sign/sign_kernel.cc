@@ -17,16 +17,6 @@ using ops::HWY_NAMESPACE::Lanes;
 // The loops go by groups of eight elements, whose signs are one byte. Vectors have at most eight
 // lanes. The last group is filled up with zeros.
 
-// Fetches the cache lines in which element i of the upcoming chunks begins one.
-template <typename T>
-HWY_INLINE void Prefetch(UpcomingChunks upcoming, int64_t i) {
-  constexpr int64_t kPerLine = 64 / sizeof(T);
-  if (i % kPerLine != 0) return;
-  for (const void* const chunk : upcoming) {
-    __builtin_prefetch(static_cast<const T*>(chunk) + i, /*rw=*/0, /*locality=*/2);
-  }
-}
-
 template <typename V>
 HWY_INLINE V LoadAsDouble(const float* from) {
   const typename V::Tag d;
@@ -55,14 +45,13 @@ HWY_INLINE uint8_t TakeGroup(const T* values, V* sums) {
 }
 
 template <typename T>
-double TakeSignsAs(absl::Span<const T> values, uint8_t* signs, UpcomingChunks upcoming) {
+double TakeSignsAs(absl::Span<const T> values, uint8_t* signs) {
   using V = Lanes<hn::CappedTag<double, 8>>;
   V sums[8 / V::kCount];
   for (V& sum : sums) sum = V(0.0);
   const int64_t count = static_cast<int64_t>(values.size());
   int64_t i = 0;
   for (; i + 8 <= count; i += 8) {
-    Prefetch<T>(upcoming, i);
     signs[i / 8] = TakeGroup(values.data() + i, sums);
   }
   if (i < count) {
@@ -77,9 +66,9 @@ double TakeSignsAs(absl::Span<const T> values, uint8_t* signs, UpcomingChunks up
   return total;
 }
 
-double TakeSignsOf(Buffer values, uint8_t* signs, UpcomingChunks upcoming) {
-  return values.type == DType::kF32 ? TakeSignsAs<float>(values.as<float>(), signs, upcoming)
-                                    : TakeSignsAs<double>(values.as<double>(), signs, upcoming);
+double TakeSignsOf(Buffer values, uint8_t* signs) {
+  return values.type == DType::kF32 ? TakeSignsAs<float>(values.as<float>(), signs)
+                                    : TakeSignsAs<double>(values.as<double>(), signs);
 }
 
 template <typename V>
@@ -96,8 +85,7 @@ HWY_INLINE void AddGroup(uint8_t signs, V amount, V minus_amount, typename V::T*
 }
 
 template <typename T>
-void AddSignsAs(const uint8_t* signs, double if_clear, double if_set, absl::Span<T> out,
-                UpcomingChunks upcoming) {
+void AddSignsAs(const uint8_t* signs, double if_clear, double if_set, absl::Span<T> out) {
   using V = Lanes<hn::CappedTag<T, 8>>;
   const V plus(if_clear), minus(if_set);
   const int64_t count = static_cast<int64_t>(out.size());
@@ -106,14 +94,12 @@ void AddSignsAs(const uint8_t* signs, double if_clear, double if_set, absl::Span
   if constexpr (Whole::kCount == 16) {
     const Whole clear(if_clear), set(if_set);  // Two bytes are one mask register here.
     for (; i + 16 <= count; i += 16) {
-      Prefetch<T>(upcoming, i);
       const auto is_set = hn::LoadMaskBits(typename Whole::Tag(), signs + i / 8);
       (Whole::Load(out.data() + i) + Whole(hn::IfThenElse(is_set, set.v, clear.v)))
           .Store(out.data() + i);
     }
   }
   for (; i + 8 <= count; i += 8) {
-    Prefetch<T>(upcoming, i);
     AddGroup(signs[i / 8], plus, minus, out.data() + i);
   }
   if (i < count) {
@@ -124,17 +110,16 @@ void AddSignsAs(const uint8_t* signs, double if_clear, double if_set, absl::Span
   }
 }
 
-void AddSignsOf(const uint8_t* signs, double if_clear, double if_set, Buffer out,
-                UpcomingChunks upcoming) {
+void AddSignsOf(const uint8_t* signs, double if_clear, double if_set, Buffer out) {
   if (out.type == DType::kF32) {
-    AddSignsAs(signs, if_clear, if_set, out.as<float>(), upcoming);
+    AddSignsAs(signs, if_clear, if_set, out.as<float>());
   } else {
-    AddSignsAs(signs, if_clear, if_set, out.as<double>(), upcoming);
+    AddSignsAs(signs, if_clear, if_set, out.as<double>());
   }
 }
 
 template <typename T>
-double SubtractMeanAs(absl::Span<const T> values, T* centred, UpcomingChunks upcoming) {
+double SubtractMeanAs(absl::Span<const T> values, T* centred) {
   using Wide = Lanes<hn::CappedTag<double, 8>>;
   using V = Lanes<hn::CappedTag<T, 8>>;
   const int64_t count = static_cast<int64_t>(values.size());
@@ -142,7 +127,6 @@ double SubtractMeanAs(absl::Span<const T> values, T* centred, UpcomingChunks upc
   Wide sums[8 / Wide::kCount];
   for (Wide& sum : sums) sum = Wide(0.0);
   for (int64_t i = 0; i < whole; i += 8) {
-    Prefetch<T>(upcoming, i);
     for (int64_t k = 0; k < 8; k += Wide::kCount) {
       Wide& sum = sums[k / Wide::kCount];
       sum = sum + LoadAsDouble<Wide>(values.data() + i + k);
@@ -163,10 +147,10 @@ double SubtractMeanAs(absl::Span<const T> values, T* centred, UpcomingChunks upc
   return mean;
 }
 
-double SubtractMeanOf(Buffer values, Buffer centred, UpcomingChunks upcoming) {
+double SubtractMeanOf(Buffer values, Buffer centred) {
   return values.type == DType::kF32
-             ? SubtractMeanAs<float>(values.as<float>(), centred.as<float>().data(), upcoming)
-             : SubtractMeanAs<double>(values.as<double>(), centred.as<double>().data(), upcoming);
+             ? SubtractMeanAs<float>(values.as<float>(), centred.as<float>().data())
+             : SubtractMeanAs<double>(values.as<double>(), centred.as<double>().data());
 }
 
 // NOLINTNEXTLINE(google-readability-namespace-comments)
@@ -184,21 +168,20 @@ HWY_EXPORT(SubtractMeanOf);
 
 }  // namespace
 
-double TakeSigns(Buffer values, uint8_t* signs, UpcomingChunks upcoming) {
-  return HWY_DYNAMIC_DISPATCH(TakeSignsOf)(values, signs, upcoming);
+double TakeSigns(Buffer values, uint8_t* signs) {
+  return HWY_DYNAMIC_DISPATCH(TakeSignsOf)(values, signs);
 }
 
 void AddSigns(const uint8_t* signs, double amount, Buffer out) {
   AddByBit(signs, amount, -amount, out);
 }
 
-void AddByBit(const uint8_t* bits, double if_clear, double if_set, Buffer out,
-              UpcomingChunks upcoming) {
-  HWY_DYNAMIC_DISPATCH(AddSignsOf)(bits, if_clear, if_set, out, upcoming);
+void AddByBit(const uint8_t* bits, double if_clear, double if_set, Buffer out) {
+  HWY_DYNAMIC_DISPATCH(AddSignsOf)(bits, if_clear, if_set, out);
 }
 
-double SubtractMean(Buffer values, Buffer centred, UpcomingChunks upcoming) {
-  return HWY_DYNAMIC_DISPATCH(SubtractMeanOf)(values, centred, upcoming);
+double SubtractMean(Buffer values, Buffer centred) {
+  return HWY_DYNAMIC_DISPATCH(SubtractMeanOf)(values, centred);
 }
 
 }  // namespace starling

@@ -117,6 +117,8 @@ class TiledHadamard final : public Compressor, public BlockwiseCompressor, publi
     return RunOf(tensor, type).bytes.count;
   }
 
+  Residual residual() const override { return Residual::kNone; }
+
   void Encode(const TensorInfo& tensor, Buffer values, const MessageStreams& streams,
               Buffer message) const override {
     EncodeBlocks({RunOf(tensor, values.type)}, values, streams.shared, message);

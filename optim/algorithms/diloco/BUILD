@@ -58,7 +58,6 @@ plugin_library(
     ],
     deps = [
         ":overlapped_cc_proto",
-        "//comm:chunkwise_compressor",
         "//comm:communicator",
         "//core:buffer",
         "//core:layout",

@@ -1,10 +1,8 @@
 #include "optim/algorithms/diloco/outer_vectors.h"
 
-#include <atomic>
 #include <cmath>
 #include <utility>
 
-#include "absl/container/inlined_vector.h"
 #include "core/device/arena.h"
 #include "core/device/device.h"
 #include "core/device/extensions.h"
@@ -17,8 +15,6 @@ namespace starling {
 namespace {
 
 constexpr int64_t kProgressDots = 3;
-
-const void* EndOf(Buffer chunk) { return chunk.Slice(chunk.count, 0).data; }
 
 // Returns the elements `part` of `values`, which are the elements `whole`.
 Buffer PartOf(Buffer values, const Range& whole, const Range& part) {
@@ -49,8 +45,9 @@ absl::Status OuterVectors::Start(const Worker& worker, const StreamedPieces* pie
   x_ = x;
   const auto* const device = x.place == Place::kDevice ? DeviceAs<ScattersVectors>() : nullptr;
   is_x_scattered_ = device != nullptr && device->IsScattered(x);
-  has_narrow_state_ = allows_narrow_state_ && x.type == DType::kF32 &&
-                      dynamic_cast<const ChunkwiseCompressor*>(worker.mixing.compressor) != nullptr;
+  const Compressor* const compressor = worker.mixing.compressor;
+  has_narrow_state_ = allows_narrow_state_ && x.type == DType::kF32 && compressor != nullptr &&
+                      compressor->residual() != Compressor::Residual::kLasting;
   outer_.set_narrow_momentum(has_narrow_state_);
   RETURN_IF_ERROR(outer_.Start(x, worker.mixing));
   ASSIGN_OR_RETURN(start_, MakeArena(x.count, x.type, place()));
@@ -58,7 +55,7 @@ absl::Status OuterVectors::Start(const Worker& worker, const StreamedPieces* pie
   stored_types_.assign(stored_types.begin(), stored_types.end());
   rounding_ = WeightRounding(pieces->layout(), stored_types_);
   RETURN_IF_ERROR(rounding_.Prepare(place()));
-  shares_scratch_ = worker.mixing.compressor != nullptr;  // Only messages stay in flight then.
+  shares_scratch_ = compressor != nullptr;  // Only messages stay in flight then.
   const int64_t scratch = shares_scratch_ ? pieces->largest() : x.count;
   ASSIGN_OR_RETURN(scratch_, MakeArena(scratch, x.type, place()));
   ASSIGN_OR_RETURN(device_dots_, MakeDeviceDots(x.type, place()));
@@ -68,9 +65,8 @@ absl::Status OuterVectors::Start(const Worker& worker, const StreamedPieces* pie
 absl::Status OuterVectors::UseAverage(ExactAverage* average) {
   average_ = average;
   sweeps_.reset();
-  const ChunkwiseCompressor* const compressor = average->chunkwise();
-  if (compressor != nullptr && SweepPlan::Suits(*compressor) && x_.place != Place::kVirtual) {
-    sweeps_.emplace(pieces_->layout(), *compressor, x_.type);
+  if (average->encodes_ahead() && x_.place != Place::kVirtual) {
+    sweeps_.emplace(pieces_->layout(), x_.type);
   }
   return has_narrow_state_ ? average->NarrowResidual() : absl::OkStatus();
 }
@@ -185,13 +181,6 @@ void OuterVectors::AddDotsOfPiece(int piece, Dots wanted) {
   }
 }
 
-void OuterVectors::ForgetErrorsIfUndone(int piece) {
-  const Range& range = pieces_->range(piece);
-  const Buffer errors = average_->residual()->buffer().Slice(range.offset, range.count);
-  DeviceAs<RunsNamedRules>()->RunRule({"zero_below_cosine", {kLeastCosineWithMomentum}},
-                                      {device_dots_.buffer(), errors});
-}
-
 absl::StatusOr<ProgressDots> OuterVectors::TakeDots(Dots wanted) {
   if (std::exchange(are_device_dots_stale_, true)) return std::exchange(dots_, {});
   may_be_encoding_ = false;
@@ -199,8 +188,9 @@ absl::StatusOr<ProgressDots> OuterVectors::TakeDots(Dots wanted) {
   return results.type == DType::kF64 ? Download<double>(results) : Download<float>(results);
 }
 
-void OuterVectors::SweepChunk(int piece, const SweptChunk& chunk, Buffer x,
-                              const Progress* progress, const Restart* restart) {
+// A restart leaves D_i in the chunk's scratch.
+void OuterVectors::SweepChunk(const SweptChunk& chunk, Buffer x, const Progress* progress,
+                              const Restart* restart) {
   const Range& range = chunk.elements;
   const SweptVectors vectors{x, StartOf(range), outer_.anchor(range)};
   const Buffer d = chunk.scratch;
@@ -219,24 +209,42 @@ void OuterVectors::SweepChunk(int piece, const SweptChunk& chunk, Buffer x,
     ops::Copy(vectors.start, x);
   }
   if (restart->row_weights != nullptr) restart->row_weights->ApplyTo(chunk.tensor, range, d);
-  average_->EncodeChunk(piece, range, chunk.message_offset, d, chunk.second_scratch,
-                        restart->forgets_errors,
-                        {EndOf(vectors.start), EndOf(x), EndOf(vectors.anchor)});
+}
+
+// The pieces share the scratch vector, whose elements between two tensors would enter the residual.
+void OuterVectors::ClearPadding(int piece, Buffer values) const {
+  const Range& whole = pieces_->range(piece);
+  int64_t end = whole.offset;
+  for (const TensorInfo& tensor : TensorsIn(pieces_->layout(), whole)) {
+    ops::Zero(PartOf(values, whole, {end, tensor.offset - end}));
+    end = tensor.offset + tensor.count;
+  }
+  ops::Zero(PartOf(values, whole, {end, whole.offset + whole.count - end}));
+}
+
+// The scratch vector holds D_i.
+absl::Status OuterVectors::Encode(int piece, const Restart& restart) {
+  if (restart.forgets_errors) average_->ForgetErrorsOf(piece);
+  if (average_->encodes_ahead()) return average_->Encode(restart.round, piece, Scratch(piece));
+  return average_->Begin(restart.round, piece, Scratch(piece));
 }
 
 absl::Status OuterVectors::SweepByChunks(int piece, const Progress* progress,
                                          const Restart* restart) {
   const Range& whole = pieces_->range(piece);
-  Buffer x = Scratch(piece);
+  const Buffer d = Scratch(piece);
+  Buffer x = d;
   if (progress != nullptr || x_.place == Place::kHost) {
     ASSIGN_OR_RETURN(x, LoadX(piece));
   }
   dots_.Add(sweeps_->Sweep(piece, [&](const SweptChunk& chunk) {
-    SweepChunk(piece, chunk, PartOf(x, whole, chunk.elements), progress, restart);
+    SweepChunk(chunk, PartOf(x, whole, chunk.elements), progress, restart);
+    if (restart != nullptr) ops::Copy(chunk.scratch, PartOf(d, whole, chunk.elements));
   }));
-  // Unlike the scratch vector, s_i has zeros between the tensors.
-  const bool stores = restart != nullptr && x_.place != Place::kHost;
-  return stores ? StoreX(piece, StartOf(whole)) : absl::OkStatus();
+  if (restart == nullptr) return absl::OkStatus();
+  if (x_.place != Place::kHost) RETURN_IF_ERROR(StoreX(piece, StartOf(whole)));
+  ClearPadding(piece, d);
+  return Encode(piece, *restart);
 }
 
 absl::Status OuterVectors::SweepWholePiece(int piece, const Progress* progress,
@@ -252,10 +260,8 @@ absl::Status OuterVectors::SweepWholePiece(int piece, const Progress* progress,
   RestartFrom(range, restart->own_share, d);
   RETURN_IF_ERROR(outer_.Move(StartOf(range), x_.Slice(range.offset, range.count)));
   if (restart->row_weights != nullptr) RETURN_IF_ERROR(restart->row_weights->Apply(piece, d));
-  if (restart->forgets_errors) average_->ForgetErrorsOf(piece);
   may_be_encoding_ = true;
-  if (average_->chunkwise() != nullptr) return average_->Encode(restart->round, piece, d);
-  return average_->Begin(restart->round, piece, d);
+  return Encode(piece, *restart);
 }
 
 absl::StatusOr<ProgressDots> OuterVectors::Sweep(const Turn& turn, const Progress* progress,
@@ -283,15 +289,7 @@ absl::Status OuterVectors::RestartInterval(const Turn& turn, const Restart& rest
 absl::StatusOr<ProgressDots> OuterVectors::TakeProgressAndRestart(const Turn& turn,
                                                                   const Progress& progress,
                                                                   const Restart& restart) {
-  if (progress.dots != Dots::kWithMomentum) return Sweep(turn, &progress, &restart);
-  for (const int piece : pieces_->Of(turn)) {
-    RETURN_IF_ERROR(SweepWholePiece(piece, &progress, nullptr));
-  }
-  for (const int piece : pieces_->Of(turn)) {
-    ForgetErrorsIfUndone(piece);
-    RETURN_IF_ERROR(SweepWholePiece(piece, nullptr, &restart));
-  }
-  return TakeDots(progress.dots);
+  return Sweep(turn, &progress, &restart);
 }
 
 absl::Status OuterVectors::SendMessages(int64_t round, const Turn& turn) {
@@ -301,30 +299,22 @@ absl::Status OuterVectors::SendMessages(int64_t round, const Turn& turn) {
 }
 
 absl::Status OuterVectors::ReceiveMean(int piece, double scale, double momentum, bool applies) {
-  const bool is_encoded = average_->chunkwise() != nullptr;
+  const bool is_encoded = average_->encodes_ahead();
   RETURN_IF_ERROR(is_encoded ? average_->EndEncoded(piece) : average_->End(piece));
   if (!average_->counted_any(piece)) return applies ? ApplyMeanToPiece(piece) : absl::OkStatus();
+  const Range& whole = pieces_->range(piece);
+  const Buffer mean = Scratch(piece);
+  if (is_encoded) RETURN_IF_ERROR(average_->DecodeTo(piece, mean));
   if (!by_chunks()) {
-    if (is_encoded) RETURN_IF_ERROR(average_->DecodeTo(piece, Scratch(piece)));
-    outer_.Take(pieces_->range(piece), Scratch(piece), scale, momentum);
+    outer_.Take(whole, mean, scale, momentum);
     return absl::OkStatus();
   }
-  std::atomic<bool> is_damaged{false};
   sweeps_->Sweep(piece, [&](const SweptChunk& chunk) {
     const Range& range = chunk.elements;
-    const Buffer x = x_.Slice(range.offset, range.count);
-    absl::InlinedVector<const void*, 4> upcoming = {EndOf(outer_.anchor(range))};
-    if (momentum != 0) upcoming.push_back(EndOf(MomentumOf(range)));
-    if (applies) upcoming.insert(upcoming.end(), {EndOf(x), EndOf(StartOf(range))});
-    if (average_->DecodeChunk(piece, chunk.message_offset, chunk.scratch, upcoming)) {
-      outer_.Take(range, chunk.scratch, scale, momentum);
-      if (applies) ApplyMeanToChunk(range, x);
-    } else {
-      is_damaged = true;
-    }
+    outer_.Take(range, PartOf(mean, whole, range), scale, momentum);
+    if (applies) ApplyMeanToChunk(range, x_.Slice(range.offset, range.count));
   });
-  // The compressor's own error names the tensor.
-  return is_damaged ? average_->DecodeTo(piece, Scratch(piece)) : absl::OkStatus();
+  return absl::OkStatus();
 }
 
 absl::Status OuterVectors::VisitMean(int piece, double scale, double momentum, bool repeats,

@@ -1,8 +1,8 @@
 // The vectors of overlapped_diloco, and its arithmetic on them. overlapped.cc has the rule.
 //
-// With a chunkwise compressor, the host makes each of these operations in one sweep over memory
-// (sweep_plan.h). Otherwise, and on a GPU, the same steps run on whole pieces. Both ways give the
-// same bits, apart from those of the dot products.
+// Where the average encodes ahead, the host makes each of these operations in one sweep over memory
+// (sweep_plan.h), beside the compressor's. Otherwise, and on a GPU, the same steps run on whole
+// pieces. Both ways give the same bits, apart from those of the dot products.
 #ifndef OPTIM_ALGORITHMS_DILOCO_OUTER_VECTORS_H_
 #define OPTIM_ALGORITHMS_DILOCO_OUTER_VECTORS_H_
 
@@ -70,14 +70,12 @@ class OuterVectors {
   absl::StatusOr<ProgressDots> TakeProgress(const Turn& turn, const Progress& progress);
   void DiscardProgress(const Turn& turn);
 
-  // Follows TakeProgress. It begins the average, or only encodes if that is by chunks.
+  // Follows TakeProgress. It begins the average, or only encodes if that does so ahead.
   absl::Status RestartInterval(const Turn& turn, const Restart& restart);
 
-  // Does both at once. The dots of the momentum need `has_dots_on_device`. The device then forgets
-  // the errors below kLeastCosineWithMomentum by itself, so that the host waits only at the end.
+  // Does both at once, without the dots of the momentum. A GPU's host then waits only at the end.
   absl::StatusOr<ProgressDots> TakeProgressAndRestart(const Turn& turn, const Progress& progress,
                                                       const Restart& restart);
-  bool has_dots_on_device() const { return !device_dots_.empty(); }
 
   // Begins the average of what a restart has only encoded.
   absl::Status SendMessages(int64_t round, const Turn& turn);
@@ -118,8 +116,10 @@ class OuterVectors {
   absl::StatusOr<ProgressDots> Sweep(const Turn& turn, const Progress* progress,
                                      const Restart* restart);
   absl::Status SweepByChunks(int piece, const Progress* progress, const Restart* restart);
-  void SweepChunk(int piece, const SweptChunk& chunk, Buffer x, const Progress* progress,
+  void SweepChunk(const SweptChunk& chunk, Buffer x, const Progress* progress,
                   const Restart* restart);
+  void ClearPadding(int piece, Buffer values) const;
+  absl::Status Encode(int piece, const Restart& restart);
   absl::Status ApplyMeanToPiece(int piece);
   absl::Status SweepWholePiece(int piece, const Progress* progress, const Restart* restart);
 
@@ -131,7 +131,6 @@ class OuterVectors {
 
   void AddDots(const Range& range, Dots wanted, ProgressDots* dots);
   void AddDotsOfPiece(int piece, Dots wanted);
-  void ForgetErrorsIfUndone(int piece);
   absl::StatusOr<ProgressDots> TakeDots(Dots wanted);
 
   OuterStep outer_;

@@ -17,7 +17,7 @@
 namespace starling {
 namespace {
 
-// Hides that a compressor is chunkwise, so that the arithmetic runs on whole pieces.
+// Hides the kind of a compressor's residual, so that the arithmetic runs on whole pieces.
 class PlainCompressor final : public Compressor {
  public:
   explicit PlainCompressor(const Compressor* inner) : inner_(*inner) {}

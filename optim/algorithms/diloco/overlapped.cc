@@ -98,6 +98,10 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     Worker by_piece = worker;
     by_piece.layout = &pieces_.layout();
     if (vectors_.outer_step().is_apart()) by_piece.place = Place::kHost;
+    const Compressor* const compressor = worker.mixing.compressor;
+    if (compressor != nullptr && compressor->residual() != Compressor::Residual::kLasting) {
+      by_piece.mixing.encodes_on_device = false;  // The host encodes as fast as it could copy.
+    }
     by_piece.is_live |= sends_from_host_;  // It then makes no room for messages yet.
     ASSIGN_OR_RETURN(average_, ExactAverage::Create(by_piece, x.type));
     may_move_state_ = sends_from_host_ && average_->KeepMessagesOnHost();
@@ -112,8 +116,9 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     is_in_flight_ = false;
     effective_workers_ = 0;
     last_mixing_step_ = -1;
+    RETURN_IF_ERROR(AlgorithmBase::Start(worker, x, g));
     StartScales();
-    return AlgorithmBase::Start(worker, x, g);
+    return absl::OkStatus();
   }
 
   absl::Status OnBucketReady(const StepInfo& info, int b) override {
@@ -283,7 +288,8 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     setting.weights_are_edited = weights_are_edited_;
     setting.has_16_bit_weights = vectors_.rounds_any();
     setting.has_mostly_embeddings = has_mostly_embeddings_;
-    setting.has_stretched_messages = average_->chunkwise() && average_->chunkwise()->stretches();
+    const Compressor* const compressor = worker().mixing.compressor;
+    setting.has_stretched_messages = compressor != nullptr && compressor->stretches();
     setting.rate_halvings = rate_halvings_;
     return setting;
   }
@@ -359,8 +365,8 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     last_mixing_step_ = info.step;
     earlier_reports_ = std::exchange(screened_.reports, {});
 
-    const bool has_errors = worker().mixing.compressor != nullptr;
-    const bool may_undo = config_.scale_inner_lr() && factors.momentum != 0 && has_errors;
+    const bool may_undo =
+        config_.scale_inner_lr() && factors.momentum != 0 && average_->has_residual();
     OuterVectors::Progress progress{factors.progress_scale};
     if (weighs || growth_.is_sampling()) progress.dots = OuterVectors::Dots::kNorm;
     if (may_undo) progress.dots = OuterVectors::Dots::kWithMomentum;
@@ -376,15 +382,12 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
 
     // One sweep is enough unless the host needs the dots for the message. A rejection discards its
     // results.
-    const bool is_chunkwise = average_->chunkwise() != nullptr;
-    const bool needs_dots = may_undo && (!vectors_.has_dots_on_device() || SumsDotsOverStages());
-    const bool is_one_sweep = is_chunkwise && !needs_dots && !config_.has_reject_above();
-    if (is_chunkwise) RETURN_IF_ERROR(average_->ReserveMessages());
+    const bool is_one_sweep = average_->encodes_ahead() && !may_undo && !config_.has_reject_above();
     ASSIGN_OR_RETURN(const ProgressDots dots,
                      is_one_sweep ? vectors_.TakeProgressAndRestart(turn, progress, restart)
                                   : vectors_.TakeProgress(turn, progress));
     WatchGrowth(turn, interval, dots.dd);
-    if (may_undo && !is_one_sweep) {
+    if (may_undo) {
       ASSIGN_OR_RETURN(const bool undoes_momentum, UndoesMomentum(dots));
       restart.forgets_errors |= undoes_momentum;
     }
@@ -410,7 +413,7 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
           row_weights_->Begin(worker(), members_, round, pieces_.Of(turn), *row_squares));
     }
     if (!is_one_sweep) RETURN_IF_ERROR(vectors_.RestartInterval(turn, restart));
-    if (is_chunkwise) RETURN_IF_ERROR(vectors_.SendMessages(round, turn));
+    if (average_->encodes_ahead()) RETURN_IF_ERROR(vectors_.SendMessages(round, turn));
     is_in_flight_ = true;
     // All shards of a site commit together, also one that has nothing in this turn.
     if (pieces_.Of(turn).empty() && !screen_ && worker().is_live && members_.size() > 1) {

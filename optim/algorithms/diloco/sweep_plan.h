@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
-#include "comm/chunkwise_compressor.h"
 #include "core/buffer.h"
 #include "core/layout.h"
 
@@ -26,48 +25,38 @@ struct ProgressDots {
   }
 };
 
-// One chunk of the compressor, as a sweep hands it out.
+// Consecutive elements of one tensor, as a sweep hands them out.
 struct SweptChunk {
   int tensor;  // in the layout
   Range elements;
-  int64_t message_offset;  // among the messages of all pieces
-  Buffer scratch;          // as long as the chunk, and in the cache
-  Buffer second_scratch;
+  Buffer scratch;      // as long as the chunk, and in the cache
   ProgressDots* dots;  // to which the caller may add
 };
 
 // The chunks of a layout whose buckets are the pieces.
 class SweepPlan {
  public:
-  // Longer chunks would leave the first-level cache, and shorter ones cost too many calls.
-  static bool Suits(const ChunkwiseCompressor& compressor) {
-    return compressor.chunk() >= kShortestChunk && compressor.chunk() <= kLongestChunk;
-  }
-
-  SweepPlan(const Layout& layout, const ChunkwiseCompressor& compressor, DType type);
+  SweepPlan(const Layout& layout, DType type);
 
   // Calls `use` with each chunk of `piece`, from several threads at once. Returns the sum of their
   // dots, whose bits do not depend on the threads.
   ProgressDots Sweep(int piece, absl::FunctionRef<void(const SweptChunk&)> use);
 
  private:
-  static constexpr int64_t kShortestChunk = 256;
-  static constexpr int64_t kLongestChunk = 4096;
+  // Longer chunks would leave the first-level cache, and shorter ones cost too many calls.
+  static constexpr int64_t kChunk = 2048;
   static constexpr int64_t kChunksPerStretch = 32;
 
   // Consecutive chunks of one tensor, which one thread takes.
   struct Stretch {
     int tensor;
     Range elements;
-    int64_t message_offset;
     ProgressDots dots;  // of the last sweep
   };
 
   void SweepStretch(Stretch* stretch, absl::FunctionRef<void(const SweptChunk&)> use) const;
 
   DType type_;
-  int64_t chunk_;
-  int64_t chunk_bytes_;
   std::vector<Range> pieces_;
   std::vector<std::vector<Stretch>> stretches_;  // by piece
 };

@@ -230,6 +230,7 @@ def load(
     record = _saved_state.for_method_of(session, record)
     if session.plan.asked.is_auto:
         record = _records.for_auto(record, session.facts.method)
+    record = _records.with_compressor_of(session.facts.method, record)
     if session.facts.is_elastic and not session.facts.has_topology:
         record = {**record, "workers": session.facts.workers}  # It is only an upper bound.
     loaded = _check_record(stepper, reconciler, record)

@@ -6,7 +6,7 @@ from typing import Any
 from starling._base import _warnings
 
 _KEY = "revision"
-_REVISION = 2
+_REVISION = 3
 UNNAMED_COMPRESSOR = "hadamard"  # that of a quantized stage which names none
 
 
@@ -19,10 +19,17 @@ def marked(history: Mapping[str, object]) -> dict[str, object]:
     return {**history, _KEY: _REVISION}
 
 
+def _has_local_steps(history: Mapping[str, object]) -> bool:
+    choices = history.get("choice")
+    if not isinstance(choices, list):
+        return "change" in history
+    recipes = {str(one.get("recipe")) for one in choices if isinstance(one, Mapping)}
+    return not (recipes and all(recipe.endswith("allreduce") for recipe in recipes))
+
+
 def unmarked(history: Mapping[str, object]) -> dict[str, object]:
     """Undoes `marked`, and warns of a history that an earlier rule has made."""
-    is_recorded = "change" in history or "choice" in history
-    if is_recorded and history.get(_KEY) != _REVISION:
+    if _has_local_steps(history) and history.get(_KEY) != _REVISION:
         _warnings.warn(
             "the rule of methods/slow_link has changed since this history was recorded. The replay "
             "follows its members and its timetable, but does not repeat its bits"

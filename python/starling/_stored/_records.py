@@ -1,7 +1,8 @@
 """Converts the records that earlier releases have put into an optimizer's state_dict.
 
 method="auto" has had two earlier rules. Version 0.5.0 ran methods/low_bandwidth, and version 0.6.0
-revision 1 of methods/slow_link. Their state goes on under today's rule.
+revision 1 of methods/slow_link. Up to 0.8.0 both recipes had the compressor one_bit. Their state
+goes on under today's rule.
 """
 
 import contextlib
@@ -16,6 +17,8 @@ from starling._base import _warnings
 
 _OF_LOW_BANDWIDTH = "of_low_bandwidth"  # marks a converted record
 _ALGORITHM = re.compile(r'^algorithm \{\n  name: "overlapped_diloco"\n.*?^\}\n', re.M | re.S)
+_OF_ONE_BIT = "of_one_bit"  # likewise
+_COMPRESSOR = re.compile(r'^  compressor \{\n    name: "(\w+)"\n.*?^  \}\n', re.M | re.S)
 _MARK_OF_SLOW_LINK = "scale_inner_lr: true"
 
 # Each of these entries of the engine has had those beside it since revision 2.
@@ -24,6 +27,7 @@ _ADDED_BESIDE = {
     "algorithm/recent_norms": ("algorithm/recent_rejections",),
 }
 _OF_EACH_WORKER = "algorithm/interval_start"
+_RESIDUAL = "algorithm/left_out"
 
 # Version 0.5.0 has saved none of these, and version 0.6.0 not the last three.
 _ADDED_TO_SCHEDULE = {
@@ -73,6 +77,28 @@ def for_auto(record: dict[str, Any], method: str) -> dict[str, Any]:
     return converted | {_OF_LOW_BANDWIDTH: True}
 
 
+def with_compressor_of(method: str, record: dict[str, Any]) -> dict[str, Any]:
+    """Lets local steps that had one_bit go on with tiled_hadamard, if `method` has that."""
+    saved = _COMPRESSOR.search(str(record["method"]))
+    wanted = _COMPRESSOR.search(method)
+    if not (saved and wanted and _ALGORITHM.search(method)):
+        return record
+    if (saved[1], wanted[1]) != ("one_bit", "tiled_hadamard"):
+        return record
+    converted = record | {"method": saved.string.replace(saved[0], wanted[0]), _OF_ONE_BIT: True}
+    if schedule := record.get("auto"):  # The messages are longer.
+        converted["auto"] = _measuring_anew(schedule)
+    return converted
+
+
+def _without_residual(saved: Mapping[str, Any]) -> dict[str, Any]:
+    """Adds what error feedback holds back to the worker's progress, so that it is sent next."""
+    entries = dict(saved)
+    if (residual := entries.pop(_RESIDUAL, None)) is not None:
+        entries[_OF_EACH_WORKER] = entries[_OF_EACH_WORKER] + residual
+    return entries
+
+
 def _with_fragments(saved: Mapping[str, Any], fresh: Mapping[str, Any]) -> dict[str, Any]:
     entries = {name: entry for name, entry in fresh.items() if name.startswith("algorithm/")}
     for name, entry in saved.items():
@@ -100,9 +126,11 @@ def engine_entries(
 ) -> dict[str, Any]:
     """Returns the record's entries for an engine that has started with the entries `fresh`."""
     saved = record["engine"]
+    if record.get(_OF_ONE_BIT):
+        saved = _without_residual(saved)
     if record.get(_OF_LOW_BANDWIDTH):
         entries = _with_fragments(saved, fresh)
-    elif added := _added_entries(saved, fresh):
+    elif (added := _added_entries(saved, fresh)) or record.get(_OF_ONE_BIT):
         entries = {**saved, **added}
     else:
         return dict(saved)

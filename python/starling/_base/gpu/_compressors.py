@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 import torch
 from torch.nn import functional
 
-from starling._base.gpu import _blockwise, _hadamard, _kernels, _one_bit, _philox
+from starling._base.gpu import _blockwise, _hadamard, _one_bit, _philox
 from starling._base.gpu._packing import from_bytes, pack, packed_bytes, scalar, to_bytes, unpack
 from starling._base.gpu._philox import Stream
 from starling._base.gpu._pieces import pieces
@@ -45,11 +45,6 @@ class Compressor(abc.ABC):
 
     @abc.abstractmethod
     def add(self, terms: Terms, rows: int, shared: Stream, out: torch.Tensor) -> None: ...
-
-
-def wide_slab() -> int:
-    """Returns the entries of a slab that spans tensors. Its operations have few temporaries."""
-    return 2 * _SLAB
 
 
 def _kept_count(fraction: float, count: int) -> int:
@@ -488,26 +483,6 @@ def of_config(text: str) -> Compressor | None:
         return None
 
 
-def _run_across_tensors(
-    operation: str,
-    compressor: OneBit,
-    numbers: list[float],
-    vector: torch.Tensor,
-    *messages: torch.Tensor,
-) -> None:
-    """`numbers` are the offset and the size of each tensor, and then any weights."""
-    weights = numbers[len(numbers) - len(messages) :] if operation == "add_decoded_tensors" else []
-    places = [*map(int, numbers[: len(numbers) - len(weights)])]
-    tensors = tuple(zip(places[::2], places[1::2], strict=True))
-    chunk = compressor.chunk
-    if operation == "encode_and_subtract":
-        stretches = compressor.stretches
-        _one_bit.encode_and_subtract(tensors, vector, messages[0], chunk, stretches, wide_slab())
-    else:
-        terms = list(zip(weights, messages, strict=True))
-        _one_bit.add_decoded(tensors, terms, vector, chunk, wide_slab())
-
-
 @functools.cache
 def _blockwise_of(text: str) -> tuple[str, int] | None:
     """Returns the name and the bits of a compressor that _blockwise.py runs."""
@@ -516,24 +491,15 @@ def _blockwise_of(text: str) -> tuple[str, int] | None:
     return (plugin["name"], plugin["config"]["bits"]) if is_blockwise else None
 
 
-def needs_kernels(config: str) -> bool:
-    return bool(json.loads(config)["name"] == _kernels.COMPRESSOR)
-
-
-def run(operation: str, config: str, numbers: list[float], tensors: list[torch.Tensor]) -> float:
-    """Runs an operation of TorchKernels in python/loop/torch_device.cc."""
+def _run_on_gpu(
+    operation: str, config: str, numbers: list[float], tensors: list[torch.Tensor]
+) -> None:
     if blockwise := _blockwise_of(config):
-        if operation != "knows":
-            run_on_blocks = _blockwise.encode if operation == "encode_blocks" else _blockwise.decode
-            run_on_blocks(*blockwise, numbers, tensors)
-        return 1.0
+        run_on_blocks = _blockwise.encode if operation == "encode_blocks" else _blockwise.decode
+        run_on_blocks(*blockwise, numbers, tensors)
+        return
     compressor = of_config(config)
-    if compressor is None or operation == "knows":
-        return float(compressor is not None)
-    if operation in ("encode_and_subtract", "add_decoded_tensors"):
-        assert isinstance(compressor, OneBit)
-        _run_across_tensors(operation, compressor, numbers, *tensors)
-        return 0.0
+    assert compressor is not None
     rows, low, high = map(int, numbers[:3])
     first, *others = (tensor[None] for tensor in tensors)
     if operation == "encode":
@@ -541,4 +507,21 @@ def run(operation: str, config: str, numbers: list[float], tensors: list[torch.T
         others[0].copy_(compressor.encode(first, rows, Streams((low, high), sender_stream)))
     else:
         compressor.add(list(zip(numbers[3:], others, strict=True)), rows, (low, high), first)
+
+
+def run(operation: str, config: str, numbers: list[float], tensors: list[torch.Tensor]) -> float:
+    """Runs an operation of the kernels in python/loop/torch_device.cc.
+
+    `tensors` are the values and their messages, which may lie in page-locked memory of the host.
+    """
+    if operation == "knows":
+        return float(_blockwise_of(config) is not None or of_config(config) is not None)
+    values, *messages = tensors
+    if operation.startswith("encode") and messages[0].device != values.device:
+        on_gpu = torch.empty_like(messages[0], device=values.device)
+        _run_on_gpu(operation, config, numbers, [values, on_gpu])
+        messages[0].copy_(on_gpu, non_blocking=True)
+    else:
+        messages = [message.to(values.device, non_blocking=True) for message in messages]
+        _run_on_gpu(operation, config, numbers, [values, *messages])
     return 0.0

@@ -18,7 +18,6 @@ from starling._base.gpu import (
     _constants,
     _progress_dots,
     _rows,
-    _tile_codec,
     _update_rules,
     _weighted_sums,
 )
@@ -298,7 +297,6 @@ _OPERATIONS: dict[str, Callable[..., object]] = {
     "dot": _dot,
     "set_dots": _set_dots,
     "add_dots": _add_dots,
-    "zero_below_cosine": _progress_dots.zero_below_cosine,
     "sum_words": _sum_words,
     "await_stream": _await_stream,
     "squared_distance": _squared_distance,
@@ -336,8 +334,6 @@ def run(name: str, numbers: list[float], buffers: list[Buffer]) -> float:
         _run_on_parts(name, numbers, tensors, scattered)
         return 0.0
     operation, _, compressor = name.partition(" ")
-    if operation == "knows" and _gpu is not None and _compressors.needs_kernels(compressor):
-        _tile_codec.require_kernels(_gpu)
     if compressor:
         return _compressors.run(operation, compressor, numbers, tensors)
     if name in _update_rules.RULES:

@@ -26,10 +26,3 @@ def measure(results: torch.Tensor, chunks: Iterable[Sequence[torch.Tensor]], add
         results[: len(parts)].hypot_(torch.stack(found[: len(parts)]))
         if len(parts) > 1:
             results[2].add_(found[2])
-
-
-def zero_below_cosine(least: list[float], results: torch.Tensor, values: torch.Tensor) -> None:
-    """Sets the values to 0 if the cosine of d and b is less than `least`."""
-    norm_of_d, norm_of_b, product = results
-    margin = torch.addcmul(product, norm_of_d, norm_of_b, value=-least[0])
-    values.masked_fill_(margin < 0, 0)

@@ -11,12 +11,12 @@ from typing import NamedTuple, Protocol
 import torch
 
 from starling._base import _torch_internals
-from starling._base.gpu import _compressors
+from starling._base.gpu import _device
 
 # The optimizer's state exists from the second step on, and the third begins as all later ones do.
 _STEPS_UNTIL_PEAK = 3
 _FRAGMENTATION = 1.1  # the memory that the allocator needs for each byte of tensors
-_WORKSPACE_VECTORS = 5  # the temporaries of a slab, in vectors of its size
+_WORKSPACE_VECTORS = 5  # the temporaries of an operation, in vectors of its size
 _SCRATCH_SHARE = 1 / 8  # of a vector
 
 
@@ -25,19 +25,19 @@ class StateSize(NamedTuple):
 
     elements: int  # of each vector
     item_size: int
-    is_narrow: bool  # The momentum and the residual have bfloat16.
+    is_narrow: bool  # The momentum has bfloat16.
     has_lanes: bool  # A turn then needs a copy of the weights.
 
     def workspace_bytes(self) -> int:
         """Of encoding and decoding."""
-        return self.item_size * _WORKSPACE_VECTORS * min(self.elements, _compressors.wide_slab())
+        return self.item_size * _WORKSPACE_VECTORS * min(self.elements, _device.chunk())
 
     def temporary_bytes(self) -> int:
         return self.workspace_bytes() + self.item_size * self.has_lanes * self.elements
 
     def gpu_bytes(self) -> int:
         """Includes the temporaries."""
-        vectors = (3 if self.is_narrow else 4) + _SCRATCH_SHARE
+        vectors = (2.5 if self.is_narrow else 3) + _SCRATCH_SHARE
         return int(self.item_size * vectors * self.elements) + self.temporary_bytes()
 
 

@@ -15,7 +15,6 @@ from starling._method.plan._stages import Stage
 from starling._stored import _histories
 
 RECIPE = "methods/slow_link"
-_WITH_SHORT_MEMORY = RECIPE, "methods/low_bandwidth"  # Their error feedback decays.
 INTERVAL = "mixing.every_steps"
 CHOICES = "choice"  # their key in a history, beside the changes of members
 EXACT_AVERAGE_KEY = "exact_average"  # in `set`
@@ -46,10 +45,6 @@ class MethodRequest(NamedTuple):
     def bucket_mb(self) -> float | None:
         value = _flattened(self.overrides).get(BUCKET_MB)
         return None if value is None else float(value)
-
-    @property
-    def leaves_memory_to_recipe(self) -> bool:
-        return self.method in _WITH_SHORT_MEMORY and "mixing.memory" not in _paths(self.overrides)
 
 
 def _nested_paths(overrides: object) -> Iterator[str]:

@@ -11,7 +11,7 @@ import torch
 from starling import _engine
 from starling._base import _config
 from starling._base._errors import ConfigError
-from starling._base.gpu import _device
+from starling._base.gpu import _device, _kernels, _tile_codec
 from starling._comm._terms import Agreement, Term
 from starling._comm._worker_mesh import WorkerMesh
 from starling._method._shard_layout import unwrapped_name
@@ -148,8 +148,6 @@ class Plan:
             # Under method="auto" the recipe may never run, and is planned again before it does.
             rehearse=mesh.is_first and not (options.gradients_only and self.asked.is_auto),
             inner_is_sgd=optimizer is not None and all(map(is_sgd, optimizers_in(optimizer))),
-            # Few 16-bit weights move in a step, and a message needs many exchanges to carry that.
-            keeps_all_errors=parameters.has_half and self.asked.leaves_memory_to_recipe,
             has_mostly_embeddings=_embeddings.are_most_of(parameters.of_worker, model),
             half_types=_half_types(parameters.params),
             tensors=parameters.for_engine(),
@@ -173,6 +171,9 @@ class Plan:
                 f"another algorithm, so mixing.every_steps stays {self.facts.every_steps}"
             )
         self._check_stages()
+        if self.facts.compressor == _kernels.COMPRESSOR:
+            if not (options.gradients_only and _auto_request.begins_as_ddp(options)):
+                _tile_codec.require_kernels(parameters.device)
         if len(optimizers_in(optimizer)) > 1:
             self._check_with_several_optimizers()
         if options.process_group is not None:
@@ -194,7 +195,8 @@ class Plan:
     def _sites_place_state_freely(self) -> bool:
         """Whether a GPU makes the outer step with the host's bits, so that offload= may differ."""
         facts = self.facts
-        return facts.is_elastic and facts.scales_inner_lr and facts.compressor == "one_bit"
+        decodes_alike = facts.compressor in (_kernels.COMPRESSOR, "one_bit")
+        return facts.is_elastic and facts.scales_inner_lr and decodes_alike
 
     @property
     def may_move_state(self) -> bool:
