@@ -1,7 +1,9 @@
 """starling.AccumAdamW as a torch optimizer, and the paper's method with it."""
 
 import copy
+import itertools
 import os
+import tempfile
 import unittest
 import warnings
 
@@ -12,7 +14,14 @@ import torch.distributed.checkpoint as dcp
 from apis import APIS, wrap
 from staged_jobs import on_nodes_of
 from torch import nn
-from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
+from torch.distributed.checkpoint.state_dict import (
+    get_state_dict,
+    set_optimizer_state_dict,
+    set_state_dict,
+)
+from torch.distributed.device_mesh import init_device_mesh
+from torch.distributed.tensor import DTensor, Partial, Replicate
+from torch.testing._internal.two_tensor import TwoTensor
 from workers import assert_same, flat, net, on, train
 
 PAPER = "gossip_accum_adam"
@@ -144,7 +153,7 @@ class CheckpointTest(unittest.TestCase):
 
         (x,) = tensors(shapes=[(3,)])
         adamw = torch.optim.AdamW([x], 0.1, eps=1e-30, weight_decay=0)
-        for _ in range(40):
+        for _ in range(400):
             move(adamw)
         ours = starling.AccumAdamW([x])
         ours.load_state_dict(adamw.state_dict())
@@ -152,8 +161,61 @@ class CheckpointTest(unittest.TestCase):
             assert_close(move(ours), torch.full_like(x, 0.1))
         adamw = torch.optim.AdamW([x])
         adamw.load_state_dict(ours.state_dict())
-        self.assertTrue((move(adamw) > 0.1).all() and (move(adamw) < 0.2).all())
-        self.assertEqual(adamw.state[x]["step"], 50)
+        for _ in range(4):  # The second moment is scaled to the nearest power of two.
+            self.assertLess((move(adamw) / 0.1).log2().abs().max(), 0.25)
+        self.assertEqual(adamw.state[x]["step"], 412)
+        ours.load_state_dict(adamw.state_dict())
+        self.assertLess((move(ours) / 0.1).log2().abs().max(), 0.25)
+
+    def test_saving_changes_no_later_bit(self):
+        for dtype in torch.float32, torch.bfloat16:
+            saving, other = (starling.AccumAdamW(tensors(dtype, SHAPES[:5])) for _ in range(2))
+            found = stepped(saving, range(14), saving.state_dict)
+            assert_close(found, stepped(other, range(14)), 0)
+
+    def test_it_takes_a_checkpoint_whose_steps_are_numbers(self):
+        adamw = torch.optim.AdamW(tensors(shapes=[(3,)]))
+        stepped(adamw, range(8))
+        results = []
+        for step in torch.tensor(8.0), 8:
+            checkpoint = copy.deepcopy(adamw.state_dict())
+            checkpoint["state"][0]["step"] = step
+            ours = starling.AccumAdamW(tensors(shapes=[(3,)]))
+            ours.load_state_dict(checkpoint)
+            results.append(stepped(ours, range(8, 12)))
+        assert_close(*results, 0)
+
+    @on(1)
+    def test_each_loads_the_others_distributed_checkpoint(self):
+        for first, second in itertools.product([torch.optim.AdamW, starling.AccumAdamW], repeat=2):
+            model = net()
+            saving = first(model.parameters())
+            train(model, saving, range(9)).zero_grad()
+            direct = second(copy.deepcopy(model).parameters())
+            direct.load_state_dict(copy.deepcopy(saving.state_dict()))
+            resumed = second(model.parameters())
+            with tempfile.TemporaryDirectory() as folder:
+                dcp.save(get_state_dict(model, saving)[1], checkpoint_id=folder)
+                dcp.load(state := get_state_dict(model, resumed)[1], checkpoint_id=folder)
+            set_optimizer_state_dict(model, resumed, state)
+            assert_close(stepped(resumed, range(5)), stepped(direct, range(5)), 0)
+
+
+class TensorsTest(unittest.TestCase):
+    def test_a_subclass_without_memory_of_its_own_is_updated(self):
+        weight = nn.Parameter(TwoTensor(torch.ones(64), torch.ones(64)))
+        weight.grad = TwoTensor(torch.ones(64), torch.ones(64))
+        starling.AccumAdamW([weight], lr=0.1, weight_decay=0).step()
+        assert_close(weight.a, torch.full([64], 0.9), 1e-6)
+
+    @on(2)
+    def test_a_partial_gradient_is_summed_first(self):
+        mesh = init_device_mesh("cpu", (2,))
+        weight = nn.Parameter(DTensor.from_local(torch.zeros(4), mesh, [Replicate()]))
+        own = torch.full([4], [3.0, -1.0][dist.get_rank()])
+        weight.grad = DTensor.from_local(own, mesh, [Partial()])
+        starling.AccumAdamW([weight], lr=0.1).step()
+        assert_close(weight.to_local(), torch.full([4], -0.1), 1e-6)
 
 
 def started(api="DataParallel", **options):

@@ -11,6 +11,7 @@ import torch
 from starling import _engine
 from starling._base import _config, _torch_internals
 from starling._base.gpu import _update_rules
+from starling._model import _adamw_checkpoints
 from starling._model._parameters import is_sharded, local
 
 _STATES = "accum_grad", "exp_avg", "exp_avg_sq"  # in the rule's order
@@ -22,6 +23,7 @@ _UNSUPPORTED = "amsgrad", "capturable", "differentiable"
 _Columns = Sequence[Sequence[torch.Tensor]]
 _states_of = operator.itemgetter(*_STATES)
 _memory_of = operator.attrgetter("dtype", "is_cpu", "nbytes")
+_PLAIN_CLASSES = {torch.Tensor, torch.nn.Parameter}  # A subclass may have no memory of its own.
 _KERNEL_TYPES = torch.float32, torch.float64
 
 
@@ -62,10 +64,19 @@ def _operands(
         gradients = [-gradient for gradient in gradients]
     columns: _Columns = [parameters, gradients, *zip(*map(_states_of, states), strict=True)]
     if any(map(is_sharded, parameters)):
+        columns = [parameters, [*map(_laid_out_as, parameters, gradients)], *columns[2:]]
         columns = [[*map(local, column)] for column in columns]
     if any(map(torch.Tensor.is_complex, parameters)):
         columns = [[*map(_as_real, column)] for column in columns]
     return columns
+
+
+def _laid_out_as(parameter: torch.Tensor, gradient: torch.Tensor) -> torch.Tensor:
+    """Under tensor parallelism, a replicated parameter's gradient may be a partial sum."""
+    if is_sharded(parameter) and is_sharded(gradient):
+        if gradient.placements != parameter.placements:
+            return gradient.redistribute(placements=parameter.placements)
+    return gradient
 
 
 def _as_real(tensor: torch.Tensor) -> torch.Tensor:
@@ -76,19 +87,15 @@ def _fit_kernel(columns: _Columns) -> list[bool]:
     """Says for each parameter whether all its operands are like arrays on the host."""
     memories = zip(*(map(_memory_of, column) for column in columns), strict=True)
     layouts = zip(*(map(torch.Tensor.is_contiguous, column) for column in columns), strict=True)
+    classes = zip(*(map(type, column) for column in columns), strict=True)
     return [
-        x.is_cpu and x.dtype in _KERNEL_TYPES and all(contiguous) and len({*memory}) == 1
-        for x, memory, contiguous in zip(columns[0], memories, layouts, strict=True)
+        x.is_cpu
+        and x.dtype in _KERNEL_TYPES
+        and all(contiguous)
+        and len({*memory}) == 1
+        and _PLAIN_CLASSES.issuperset(kinds)
+        for x, memory, contiguous, kinds in zip(columns[0], memories, layouts, classes, strict=True)
     ]
-
-
-def _take_over_from_adamw(state: dict[str, Any], group: dict[str, Any]) -> None:
-    """Its moments have had one update in each step, and ours are corrected for one in a window."""
-    steps = int(state["step"])
-    for name, beta in zip(("exp_avg", "exp_avg_sq"), group["betas"], strict=True):
-        if steps:
-            state[name] = state[name] * (1 - beta ** (steps // group["window"])) / (1 - beta**steps)
-    state["accum_grad"] = torch.zeros_like(state["exp_avg"])
 
 
 class AccumAdamW(torch.optim.Optimizer):
@@ -138,6 +145,10 @@ class AccumAdamW(torch.optim.Optimizer):
             "maximize": maximize,
             "capturable": capturable,
             "differentiable": differentiable,
+            # AdamW looks for these in a checkpoint.
+            "foreach": foreach,
+            "fused": fused,
+            "decoupled_weight_decay": True,
         }
         super().__init__(params, defaults)
 
@@ -153,6 +164,18 @@ class AccumAdamW(torch.optim.Optimizer):
             group.setdefault("maximize", False)
             _check(group)
         super().__setstate__(state)
+        for of_parameter in self.state.values():
+            if "step" in of_parameter and not torch.is_tensor(of_parameter["step"]):
+                of_parameter["step"] = torch.tensor(float(of_parameter["step"]), device="cpu")
+
+    def state_dict(self) -> dict[str, Any]:
+        """Returns the state as in torch, in a form from which AdamW can go on too."""
+        for group in self.param_groups:
+            for parameter in group["params"]:
+                if self.state.get(parameter):
+                    _adamw_checkpoints.scale_for_adamw(self._state_of(parameter, group), group)
+        _torch_internals.before_load_plans(_adamw_checkpoints.fit_to_checkpoint)
+        return super().state_dict()
 
     def _state_of(self, parameter: torch.Tensor, group: dict[str, Any]) -> dict[str, Any]:
         state: dict[str, Any] = self.state[parameter]
@@ -161,8 +184,8 @@ class AccumAdamW(torch.optim.Optimizer):
             state.update({name: torch.zeros_like(parameter) for name in _STATES})
         if not state["step"].is_cpu:  # Reading it would wait for the GPU in every step.
             state["step"] = state["step"].cpu()
-        if "accum_grad" not in state:
-            _take_over_from_adamw(state, group)
+        if _adamw_checkpoints.SCALED_AT in state or "accum_grad" not in state:
+            _adamw_checkpoints.scale_for_windows(state, group)
         return state
 
     def _update(self, group: dict[str, Any]) -> None:
