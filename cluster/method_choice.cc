@@ -17,9 +17,8 @@ constexpr double kGpuBytesPerMs = 1.6e9;
 constexpr double kCpuBytesPerMs = 2e7;
 
 // The bytes that a synchronization moves for each parameter, by tests/peers/sync_cost.
-constexpr double kBytesOfOuterStep = 268;
-constexpr double kBytesOfOuterStepOnHost = 77;  // which fuses the passes into 2.4 sweeps
-constexpr double kBytesOfMessage = 25;
+constexpr double kBytesOfOuterStep = 114;
+constexpr double kBytesOfMessage = 8;
 constexpr double kBytesOfGathering = 54;  // from the node's other processes
 
 // What the host needs to launch a fragment's kernels, and for a turn, whatever their sizes.
@@ -34,7 +33,11 @@ constexpr int kMostNodesAtTwoBits = 8;
 // The time of encoding and decoding, as bytes moved for each parameter. On a GPU it is an estimate.
 constexpr double kBytesOfCodec = 40;
 constexpr double kBytesOfCodecOnHost = 14;
-constexpr double kBitsOfScale = 0.25;  // for each parameter
+
+// A message has at least so many bits for each parameter beside the codes. Vectors and narrow
+// matrices need more, which the message of local steps shows, since it has the same format.
+constexpr double kLeastBitsOfScale = 0.25;
+constexpr double kBitsOfLocalSteps = 2;
 
 // What each phase of a quantized bucket takes, whatever its size.
 constexpr double kMsPerBucketPhase = 0.5;
@@ -62,8 +65,7 @@ double ProcessesPerNode(const JobMeasurement& job) {
 double EstimatedCompressionMs(const JobMeasurement& job, const ModelSize& model,
                               int64_t fragments) {
   const double processes = ProcessesPerNode(job);
-  const double of_step = model.on_gpu ? kBytesOfOuterStep : kBytesOfOuterStepOnHost;
-  const double of_share = of_step + kBytesOfMessage * (CountNodes(job) - 1);
+  const double of_share = kBytesOfOuterStep + kBytesOfMessage * (CountNodes(job) - 1);
   const double bytes = of_share / processes + (processes > 1 ? kBytesOfGathering : 0);
   const double launches_ms = kMsPerFragmentOnGpu * static_cast<double>(fragments);
   return MsToMove(bytes * model.parameters, model) + (model.on_gpu ? launches_ms : 0);
@@ -125,8 +127,11 @@ MethodPrediction PredictQuantized(const JobMeasurement& job, const ModelSize& mo
   const double second_stages = nodes > 2 ? 1 : 0;
   const double node_means = per_node > 1 ? 1 : 0;
 
+  const double extra_bits =
+      std::max(kLeastBitsOfScale, 8e6 * model.message_mb / model.parameters - kBitsOfLocalSteps);
+
   // Beside a ring over all processes, and half of one inside each node.
-  const double byte_share = (bits + kBitsOfScale) / (8 * model.item_bytes);
+  const double byte_share = (bits + extra_bits) / (8 * model.item_bytes);
   const double between_nodes = byte_share * (1 - 1 / nodes) / (1 - 1 / processes);
   const double time_share = between_nodes + job.node_time_share / 2;
   const double lag = node_means + second_stages / 2;

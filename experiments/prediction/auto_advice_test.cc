@@ -68,8 +68,8 @@ TEST(AutoAdvice, IsWhatTheChooserMakesOfTheSameMeasurement) {
   job.buckets = 4;
   LocalSteps recipe;
   recipe.fragments = 16;
-  const ModelSize one_bit{1e8, 4, 12.5, true};
-  const MethodChoice expected = ChooseMethod(job, CandidatesOfAuto(job, one_bit, recipe));
+  const ModelSize two_bits{1e8, 4, 1e2 * 2.25 / 8, true};
+  const MethodChoice expected = ChooseMethod(job, CandidatesOfAuto(job, two_bits, recipe));
 
   const AutoAdvice advice = AdviceFor(MachinesAt(2, 2, 0.05));
   EXPECT_EQ(advice.chosen, expected.chosen);

@@ -91,7 +91,8 @@ class RecipeTest(unittest.TestCase):
             ],
         ):
             model = net()
-            loop = apis.wrap(api, model, make_optimizer(model), "low_bandwidth", set=settings)
+            one_bit = settings | {"mixing.compressor.name": "one_bit"}
+            loop = apis.wrap(api, model, make_optimizer(model), "low_bandwidth", set=one_bit)
             assert_same(train(*loop[:2], range(17)), in_plain_torch(make_optimizer, 17, *rule))
 
     @on(2)

@@ -1,4 +1,4 @@
-"""Quantized all-reduce keeps what scripts rely on: zeros, small entries, sums and LBFGS."""
+"""Quantization keeps what scripts rely on: zeros, small entries, sums and LBFGS."""
 
 import contextlib
 import copy
@@ -55,6 +55,26 @@ def exact_mean(values):
 def relative_error(found, own):
     exact = exact_mean(own)
     return float((found - exact).norm() / exact.norm())
+
+
+class LocalStepsTest(unittest.TestCase):
+    @on(2)
+    def test_masked_weights_stay_zero_and_a_small_column_keeps_its_size(self):
+        torch.manual_seed(0)
+        mask = torch.rand(128, 256) < 0.5
+        units = torch.ones(256).index_fill(0, torch.tensor(5), 1e-3)
+        gradient = drawn(128, 256) * mask * units
+        for method in "auto", "slow_link", "low_bandwidth":
+            net = Given(128, 256)
+            model = starling.DataParallel(net, method=method, group="process")
+            optimizer = torch.optim.SGD(model.parameters(), 0.01)
+            for _ in model.steps(12):
+                model(gradient).backward()
+                optimizer.step()
+                optimizer.zero_grad()
+            weight = net.weight.detach()
+            self.assertFalse(weight[~mask].any())
+            self.assertAlmostEqual(1e3 * weight[:, 5].std() / weight.std(), 1, delta=0.3)
 
 
 class EntriesTest(unittest.TestCase):

@@ -33,6 +33,7 @@ METHOD = {  # the recipe without compression
         },
     },
 }
+ONE_BIT = {"mixing.compressor.name": "one_bit"}  # which plain PyTorch can follow to the bit
 ADAM = {"name": "adam", "config": {"lr": 0.001}}
 
 
@@ -145,7 +146,7 @@ class RuleTest(unittest.TestCase):
             model = matrix(columns=1024)
             inner = make_optimizer(model)
             rate = inner.param_groups[0]["lr"]
-            loop = apis.wrap(api, model, inner, "slow_link", set=every(interval))
+            loop = apis.wrap(api, model, inner, "slow_link", set=every(interval) | ONE_BIT)
             steps = 3 * interval + 9
             fit(*loop[:2], range(steps))
             self.assertEqual(inner.param_groups[0]["lr"], rate)

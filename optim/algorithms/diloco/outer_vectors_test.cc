@@ -46,6 +46,8 @@ struct SweptRun {
   DType stored_type = DType::kF32;
   int64_t overflow_step = -1;  // in worker 1
   bool is_fused = true;
+  std::string compressor = "one_bit";
+  bool masks_gradients = false;  // Every third entry is 0.
 };
 
 absl::Status TrainSwept(const SweptRun& run, Communicator* comm, std::vector<float>* x) {
@@ -56,8 +58,8 @@ absl::Status TrainSwept(const SweptRun& run, Communicator* comm, std::vector<flo
     tensors[t].number = static_cast<int>(t);
   }
   const Layout layout = MakeLayout(tensors, 1 << 13, 4);
-  ASSIGN_OR_RETURN(const auto one_bit, CreateFromText<Compressor>("one_bit", ""));
-  const PlainCompressor plain(one_bit.get());
+  ASSIGN_OR_RETURN(const auto compressor, CreateFromText<Compressor>(run.compressor, ""));
+  const PlainCompressor plain(compressor.get());
   Engine::Parts parts;
   ASSIGN_OR_RETURN(parts.algorithm, CreateFromText<Algorithm>("overlapped_diloco", run.config));
   ASSIGN_OR_RETURN(parts.optimizer, CreateFromText<Optimizer>("adam", ""));
@@ -66,7 +68,7 @@ absl::Status TrainSwept(const SweptRun& run, Communicator* comm, std::vector<flo
   dynamic_cast<StreamControl&>(*parts.algorithm).SetStoredTypes(types);
   parts.worker.comm = comm;
   parts.worker.layout = &layout;
-  parts.worker.mixing.compressor = run.is_fused ? one_bit.get() : &plain;
+  parts.worker.mixing.compressor = run.is_fused ? compressor.get() : &plain;
   parts.worker.mixing.memory = 0.9;
   parts.worker.mixing.every_steps = run.interval;
   x->assign(layout.size, 0);
@@ -84,7 +86,9 @@ absl::Status TrainSwept(const SweptRun& run, Communicator* comm, std::vector<flo
     for (float& value : noise) value = static_cast<float>(random.Normal() + comm->rank());
     if (info.step == run.overflow_step && comm->rank() == 1) noise[0] = NAN;
     for (const TensorInfo& tensor : layout.tensors) {
-      for (int64_t i = 0; i < tensor.count; ++i) g[tensor.offset + i] = noise[i % noise.size()];
+      for (int64_t i = 0; i < tensor.count; ++i) {
+        g[tensor.offset + i] = run.masks_gradients && i % 3 == 0 ? 0 : noise[i % noise.size()];
+      }
     }
     RETURN_IF_ERROR(engine->BeginStep(info));
     for (size_t b = 0; b < layout.buckets.size(); ++b) {
@@ -132,6 +136,17 @@ TEST(OuterVectors, FusedSweepsGiveTheBitsOfSeparateOperations) {
       EXPECT_TRUE(fused == WeightsAfter(run))
           << config << ", " << interval << ", " << DTypeName(type);
     }
+  }
+}
+
+TEST(OuterVectors, UnderTiledHadamardOnlyWeightsWithAGradientMove) {
+  constexpr int64_t kRows = 64;
+  constexpr int64_t kColumns = 129;
+  SweptRun run{"fragments: 4 outer_momentum: 0.6 bfloat16_state: true", {{kRows, kColumns}}, 4, 12};
+  run.compressor = "tiled_hadamard";
+  run.masks_gradients = true;
+  for (const std::vector<float>& x : WeightsAfter(run)) {
+    for (int64_t i = 0; i < kRows * kColumns; ++i) ASSERT_EQ(x[i] == 0, i % 3 == 0) << i;
   }
 }
 
