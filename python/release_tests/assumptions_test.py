@@ -79,16 +79,44 @@ class EqualWorkersTest(unittest.TestCase):
                 loop.api.close()
 
     @on(3)
-    def test_learning_rates_that_differ_are_told(self):
-        for api, (method, since) in itertools.product(APIS, [("diloco", 3), ("gossip", 9)]):
+    def test_learning_rates_that_differ_are_told_at_an_average_and_refused_in_a_step(self):
+        for api, method in zip(APIS, ["diloco", "gossip"], strict=True):
             loop = started(api, method)
-            with told_once("learning rates differ", "loop."):
-                train(*loop[:2], range(since))
-                loop.optimizer.param_groups[0]["lr"] /= 1 + (dist.get_rank() == 2)
-                for step in range(since, 11):
-                    loss(loop.model, step).backward()
-                    loop.optimizer.step()
+            train(*loop[:2], range(9))
+            loop.optimizer.param_groups[0]["lr"] /= 1 + (dist.get_rank() == 2)
+            with told("learning rates differ"):
+                train(*loop[:2], range(9, 11))
                 loop.api.average()
+        with self.assertRaises(starling.RunError) as caught:
+            train(*loop[:2], range(11, 30))
+        dist.all_gather_object(errors := [None] * 3, str(caught.exception))
+        self.assertIn("learning rates differ: in step 16", "".join(errors))
+
+    @on(2)
+    def test_join_keeps_the_schedules_equal(self):
+        for api, method in itertools.product(APIS, ["auto", "diloco"]):
+            loop = started(api, method)
+            schedule = torch.optim.lr_scheduler.CosineAnnealingLR(loop.optimizer, 40)
+            with told(None):
+                for _ in range(3):
+                    with loop.api.join():
+                        train(*loop[:2], range(7 + dist.get_rank()), lambda _, s=schedule: s.step())
+                loop.api.average()
+            self.assertEqual(schedule.last_epoch, 24)
+            self.assertEqual(loop.optimizer.param_groups[0]["lr"], schedule.get_last_lr()[0])
+
+    @on(2)
+    def test_an_average_includes_frozen_weights_that_the_workers_have_changed(self):
+        for api in APIS:
+            model = net()
+            model[0].requires_grad_(False)
+            loop = wrap(api, model, adamw(model), "diloco")
+            train(*loop[:2], range(2))
+            model[0].bias.data += model[1].bias.data  # as when an adapter is merged
+            wanted = mean(flat(model))
+            with told(None):
+                loop.api.average()
+            assert_same(model, wanted)
 
     @on(2)
     def test_an_average_after_different_local_steps_is_the_mean_with_a_warning(self):

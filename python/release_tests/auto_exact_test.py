@@ -28,7 +28,9 @@ from starling._auto._stage_choice import bucket_mb_between_hosts
 from starling._loop._handle import TrainingHandle
 from torch import nn
 from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
-from workers import assert_same, loss, on, run, train
+from torch.distributed.device_mesh import init_device_mesh
+from torch.distributed.fsdp import fully_shard
+from workers import assert_same, loss, net, on, run, train
 
 SMALL_BUCKETS = {"bucket_cap_mb": 0.001}
 
@@ -125,6 +127,50 @@ class BitsTest(unittest.TestCase):
         values = kept.clone()
         train(*loop[:2], range(3, 5))
         assert_same(kept, values, 0)
+
+
+class TowersTest(unittest.TestCase):
+    @on(2)
+    def test_a_list_of_modules_makes_one_forward_pass(self):
+        def trained(method):
+            towers = nn.ModuleList([wide_net(), wide_net(width=20)])
+            towers[1][0].unused_head = nn.Linear(3, 2)
+            inner = apis.adamw(towers)
+            optimizer = starling.Optimizer([*towers], method, inner, find_unused_parameters=True)
+            for step in range(5):
+                (loss(towers[0], step) * loss(towers[1], step)).backward()
+                optimizer.step()
+                optimizer.zero_grad()
+            return towers
+
+        assert_same(trained("auto"), trained("allreduce"), 1e-6)
+
+
+class OneWorkerTest(unittest.TestCase):
+    @on(2)
+    def test_shards_over_the_whole_job_get_fsdp2s_bits(self):
+        mesh = init_device_mesh("cpu", (2,))
+        plain = fully_shard(net(), mesh=mesh)
+        train(plain, apis.adamw(plain))
+        for api in APIS:
+            model = fully_shard(net(), mesh=mesh)
+            loop = started(api, model, group=mesh)
+            train(*loop[:2], loop.api.steps(9))
+            for found, wanted in zip(model.parameters(), plain.parameters(), strict=True):
+                assert_same(found.to_local(), wanted.to_local(), 0)
+
+    @on(2)
+    def test_its_checkpoint_goes_on_with_two_workers_and_the_reverse(self):
+        alone = [dist.new_group([rank]) for rank in range(2)][dist.get_rank()]
+        one, two = {"process_group": alone}, {"group": "process"}
+        for first, second in (one, two), (two, one):
+            loop = started("DataParallel", net(), **first)
+            train(*loop[:2], loop.api.steps(5))
+            resumed = load(started("DataParallel", net(), **second), saved(loop))
+            assert_same(resumed.model, loop.model, 0)
+            steps = []
+            train(*resumed[:2], resumed.api.steps(8), steps.append)
+            self.assertEqual(steps, [5, 6, 7])
 
 
 class BucketsTest(unittest.TestCase):

@@ -12,8 +12,8 @@ import torch.distributed as dist
 import transformers
 from fake_times import pretend_waits
 from framework_jobs import EVALUATES, Job, as_under_torchrun
-from staged_jobs import count_models, history, on_nodes_of, replaying, wide_net
-from workers import assert_same, loss, on
+from staged_jobs import count_models, flat_gradient, history, on_nodes_of, replaying, wide_net
+from workers import assert_same, flat, loss, on
 
 CHANGE = 2 * EVALUATES  # Lightning saves when it evaluates.
 STEPS = 4 * EVALUATES
@@ -134,6 +134,45 @@ class ManualOptimizationTest(unittest.TestCase):
         options = {"find_unused_parameters": True, **replaying(3)}
         strategy = starling.lightning.Strategy("auto", **options)
         self.assertEqual(count_models(self.trained(strategy)), 1)
+
+
+class OneOptimizer(lightning.LightningModule):
+    """Records the norm of each gradient, as a script that logs it does."""
+
+    def __init__(self):
+        super().__init__()
+        self.net = wide_net()
+        self.norms = []
+
+    def training_step(self, _, step):
+        return loss(self.net, step)
+
+    def on_before_optimizer_step(self, _):
+        self.norms.append(float(flat_gradient(self).norm()))
+
+    def configure_optimizers(self):
+        return torch.optim.SGD(self.parameters(), 0.1)
+
+
+class MixedPrecisionTest(unittest.TestCase):
+    @on(2)
+    def test_lightning_unscales_and_clips_under_local_steps(self):
+        def trained(strategy):
+            as_under_torchrun()
+            module = OneOptimizer()
+            scaler = torch.amp.GradScaler("cpu", init_scale=64)
+            precision = lightning.pytorch.plugins.MixedPrecision("16-mixed", "cpu", scaler)
+            options = {"plugins": precision, "gradient_clip_val": 0.01, "barebones": True}
+            trainer = lightning.Trainer(
+                accelerator="cpu", devices=2, strategy=strategy, max_epochs=1, **options
+            )
+            trainer.fit(module, [torch.zeros(1)] * 3)
+            return module
+
+        module = trained(starling.lightning.Strategy("diloco"))
+        self.assertTrue(all(0.01 < norm < 16 for norm in module.norms), module.norms)
+        moved = (flat(module) - flat(wide_net())).norm()
+        self.assertTrue(0 < moved <= 3 * 0.1 * 0.01, moved)
 
 
 def language_trainer(folder, steps, **options):

@@ -116,15 +116,43 @@ class ChoiceTest(unittest.TestCase):
             loop = started(api)
             with told(None), printed() as text:
                 train(*loop[:2], loop.api.steps(40))
-            self.assertEqual(changes_of(loop), {ALL_REDUCE: 0, RECIPE: 3})
-            leaves, interval = text.getvalue().splitlines()
-            self.assertRegex(leaves, f'waited for 99%.*From step 3 on.*"{RECIPE}", group="node"')
+            self.assertEqual(changes_of(loop), {ALL_REDUCE: 0, 2: 3, RECIPE: 11})
+            _, leaves, interval = text.getvalue().splitlines()
+            self.assertRegex(leaves, f'leaves all-reduce.*From step 11 on.*"{RECIPE}", group="node"')
             self.assertRegex(interval, f'chosen method="{RECIPE}".* for 2 workers.*group="node"')
             recorded = json.loads(json.dumps(loop.api.history))
             replay = started(api, set={"faults": recorded})
             self.assertEqual(count_models(train(*replay[:2], range(40))), 2)
             assert_same(result_of(replay), loop.model, 0)
             self.assertEqual(replay.api.history, recorded)
+
+    @two_nodes
+    def test_a_plain_loop_stays_synchronous_and_is_told_once_what_local_steps_need(self):
+        pretend_waits(VERY_SLOW)
+        for api, longest_seconds in zip(APIS, (20, -1e9), strict=True):
+            limit = mock.patch.object(_stages, "_LONGEST_ALL_REDUCE_SECONDS", longest_seconds)
+            with limit, told(None), printed() as text:
+                loop = started(api)
+                train(*loop[:2], range(60))
+            self.assertEqual(recipes_of(loop)[-1], 2)
+            self.assertEqual(count_models(loop.model), 1)
+            (offer,) = [line for line in text.getvalue().splitlines() if "local_steps" in line]
+            self.assertRegex(offer, r"Local steps should reach a loss \d+% sooner.*model.steps")
+
+    @on(2)
+    def test_only_auto_takes_local_steps(self):
+        with self.assertRaisesRegex(starling.ConfigError, 'belongs to method="auto"'):
+            started("DataParallel", method="diloco", local_steps=True)
+
+    @two_nodes
+    def test_zero_across_nodes_is_shown_the_line_that_avoids_it(self):
+        pretend_waits(3)
+        for group, is_told in (None, True), (starling.node_group(), False):
+            with printed() as text:
+                model = starling.DataParallel(wide_net(), method="auto")
+                optimizer = ZeroRedundancyOptimizer(model.parameters(), torch.optim.Adam, group)
+                train(model, optimizer, range(STEPS))
+            self.assertEqual(text.getvalue().count("process_group=starling.node_group()"), is_told)
 
     @two_nodes
     def test_only_a_lasting_slowdown_makes_it_leave_later_and_it_never_returns(self):
@@ -134,7 +162,7 @@ class ChoiceTest(unittest.TestCase):
         pretend(exchange_steps=0)
         for settings, leaves in ({}, True), ({"adapt": False}, False):
             link(0)
-            loop = started("DataParallel", set=settings)
+            loop = started("DataParallel", set=settings, local_steps=True)
             train(*loop[:2], range(160), link)
             self.assertEqual(
                 [*changes_of(loop)], [ALL_REDUCE, 2, RECIPE] if leaves else [ALL_REDUCE]
@@ -163,7 +191,7 @@ class ChoiceTest(unittest.TestCase):
     def test_the_probe_spares_a_very_slow_link_the_first_stage(self):
         pretend(exchange_steps=3)
         with mock.patch.object(_stages, "_LONGEST_ALL_REDUCE_SECONDS", -1e9), printed() as text:
-            loop = started("DataParallel")
+            loop = started("DataParallel", local_steps=True)
             train(*loop[:2])
         self.assertEqual(changes_of(loop), {RECIPE: 0})
         self.assertIn("one all-reduce would take over", text.getvalue())
@@ -220,7 +248,7 @@ class ObstaclesTest(unittest.TestCase):
     def check(self, words, module=None, make_optimizer=apis.adamw, script=train):
         on_nodes_of(1)
         pretend_waits(VERY_SLOW)
-        model = starling.DataParallel(module or wide_net(), method="auto")
+        model = starling.DataParallel(module or wide_net(), method="auto", local_steps=True)
         optimizer = make_optimizer(model)
         with printed() as text:
             script(model, optimizer)
@@ -307,21 +335,21 @@ class ObstaclesTest(unittest.TestCase):
 
 class ChangeTest(unittest.TestCase):
     @two_nodes
-    def test_it_waits_for_the_end_of_join(self):
+    def test_it_waits_for_the_end_of_join_at_the_narrowest_width(self):
         pretend_waits(VERY_SLOW)
         pretend(exchange_steps=3)
-        ddp = started("DDP")
-        for loop in ddp, started("DataParallel"):
-            with loop.api.join():
-                train(*loop[:2], range(5 + dist.get_rank()))
-        assert_same(loop.model, ddp.model, 0)
+        loop = started("DataParallel", local_steps=True)
+        with loop.api.join():
+            train(*loop[:2], range(5 + dist.get_rank()))
+        self.assertEqual(count_models(loop.model), 1)
         self.assertEqual(count_models(train(*loop[:2], range(2))), 2)
+        self.assertEqual(changes_of(loop), {ALL_REDUCE: 0, 2: 3, RECIPE: 8})
 
     @two_nodes
     def test_it_is_ddp_and_then_the_recipe_with_ddp_in_each_node(self):
         ddp = started("DDP")
         train(*ddp[:2], range(CHANGE))
-        of_recipe = {"faults": {"choice": [{"at_step": 0, **LOCAL}], "revision": 2}}
+        of_recipe = {"faults": {"choice": [{"at_step": 0, **LOCAL}], "revision": 3}}
         expected = started("DataParallel", set=of_recipe, group="node")
         load(expected, saved(ddp))
         with told("resume is not exact"):
@@ -335,9 +363,10 @@ class ChangeTest(unittest.TestCase):
     @two_nodes
     def test_a_view_of_the_weights_follows_them_across_it(self):
         for api in APIS:
-            loop = started(api, **replaying())
-            views = [parameter.detach() for parameter in loop.model.parameters()]
+            model = wide_net()
+            views = [parameter.detach() for parameter in model.parameters()]
             with told(None):
+                loop = started(api, model, **replaying())
                 train(*loop[:2], range(STEPS))
             self.assertTrue(all(map(torch.equal, views, loop.model.parameters())))
 

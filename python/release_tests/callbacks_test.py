@@ -1,4 +1,4 @@
-"""Lightning's hooks that save or end a run, moving averages, and edits of frozen weights."""
+"""Lightning's hooks that save or end a run, and moving averages."""
 
 import os
 import unittest
@@ -7,7 +7,7 @@ import lightning
 import starling.lightning
 import torch
 import torch.distributed as dist
-from apis import adamw, told, wrap
+from apis import adamw, told
 from framework_jobs import as_under_torchrun
 from lightning.pytorch.callbacks import LambdaCallback
 from workers import assert_same, flat, loss, mean, net, on
@@ -125,20 +125,6 @@ class LightningTest(unittest.TestCase):
         with told("so they were averaged again"):
             module, _ = fitted(LambdaCallback(on_train_end=load_own))
         self.assertEqual(set(module.net[0].bias.tolist()), {0.5})
-
-
-class FrozenTest(unittest.TestCase):
-    @on(2)
-    def test_only_changes_that_differ_between_workers_are_named(self):
-        for change, words in (1, None), (dist.get_rank(), "0.bias differs between workers"):
-            model = net()
-            model[0].requires_grad_(False)
-            loop = wrap("Optimizer", model, adamw(model), "gossip")
-            loss(model, 0).backward()
-            loop.optimizer.step()
-            model[0].bias.data += change
-            with told(words):
-                loop.api.average()
 
 
 if __name__ == "__main__":

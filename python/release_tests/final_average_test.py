@@ -3,6 +3,7 @@
 import copy
 import functools
 import itertools
+import tempfile
 import unittest
 
 import site_jobs
@@ -209,6 +210,37 @@ class OtherLoopsTest(unittest.TestCase):
             self.finish(self.save_in_rank_0, [4], saves_result=True)
             self.finish(self.save_in_rank_0, [6], method="diloco")  # after an outer step
             self.finish(self.save_in_rank_0, [TOTAL], method="allreduce")
+
+
+class OneModelTest(unittest.TestCase):
+    @on(2)
+    def test_a_distributed_checkpoint_of_local_steps_holds_the_first_workers_model(self):
+        loop = started("DataParallel", "diloco")
+        train(*loop[:2], range(2))
+        state = get_state_dict(*loop[:2])[0]
+        folder = [tempfile.mkdtemp(dir=".")]
+        dist.broadcast_object_list(folder)
+        dcp.save(state, checkpoint_id=folder[0])
+        dcp.load(stored := copy.deepcopy(state), checkpoint_id=folder[0])
+        assert_same(as_vector(stored), mean(as_vector(state), [0]), 0)
+
+    @on(2)
+    def test_a_resume_recognizes_a_compressed_average_from_mid_run(self):
+        def new_loop():
+            torch.manual_seed(0)
+            model = nn.Sequential(nn.Linear(5, 99), nn.Linear(99, 99), nn.Linear(99, 3))
+            settings = {"mixing.every_steps": 4, "algorithm.config.delay": 1}
+            return wrap("DataParallel", model, adamw(model), "auto", group="process", set=settings)
+
+        loop = new_loop()
+        train(*loop[:2], range(TOTAL))
+        with loop.api.averaged():
+            weights, state = copy.deepcopy([loop.model.state_dict(), loop.optimizer.state_dict()])
+        resumed = new_loop()
+        resumed.model.load_state_dict(weights)
+        resumed.optimizer.load_state_dict(state)
+        rest = range(TOTAL, 12)
+        assert_same(train(*resumed[:2], rest), train(*loop[:2], rest), 0)
 
 
 if __name__ == "__main__":

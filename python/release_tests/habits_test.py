@@ -119,6 +119,23 @@ class UnsynchronizedTest(unittest.TestCase):
 
 
 class NewPhaseTest(unittest.TestCase):
+    @on(2)
+    def test_the_optimizers_of_closed_wrappers_do_not_disturb_the_next(self):
+        def trained(keeps_optimizers):
+            model = net()
+            kept = []
+            for method in "diloco", "auto", "gossip", "diloco", "auto":
+                wrapper = starling.DataParallel(model, method=method)
+                optimizer = adamw(model)
+                kept.append(optimizer if keeps_optimizers else None)
+                train(wrapper, optimizer, wrapper.steps(4))
+                wrapper.close()
+                del optimizer
+            return model
+
+        with told(None):
+            assert_same(trained(True), trained(False), 0)
+
     @on(3)
     def test_wrapping_again_goes_on_from_the_mean(self):
         for api, closes in itertools.product(APIS, [False, True]):

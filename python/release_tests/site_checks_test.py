@@ -14,6 +14,7 @@ import site_jobs
 import starling
 import torch
 from apis import EVERY
+from torch.distributed.fsdp import fully_shard
 from workers import loss, net
 
 
@@ -105,7 +106,7 @@ class DifferenceTest(unittest.TestCase):
         def site(differs, number, folder):
             is_odd = differs and number == 1
             model = net()
-            model[0].requires_grad_(False)
+            model[0].bias.requires_grad_(False)
             optimizer = torch.optim.AdamW(model.parameters(), 0.1 if is_odd else 0.01)
             loop = apis.wrap("Optimizer", model, optimizer, "diloco", site=folder)
             model[0].bias.data += is_odd  # as when a script loads them late
@@ -123,6 +124,45 @@ class DifferenceTest(unittest.TestCase):
             self.assertRegex(text, "schedule .*step_size=6.* against .*step_size=5")
         for text in at_two_sites(functools.partial(site, False)):
             self.assertNotIn("differs", text)
+
+    def test_a_site_with_another_base_for_its_few_trained_weights_is_refused(self):
+        def site(shift, folder):
+            model = net()
+            model[:-1].requires_grad_(False)
+            model[0].bias.data += shift
+            settings = {"min_workers": 2}
+            loop = apis.wrap(
+                "DataParallel", model, apis.adamw(model), "diloco", site=folder, set=settings
+            )
+            for step in loop.api.steps(EVERY):
+                train_step(loop, step)
+            return step + 1
+
+        def refused(folder):
+            with self.assertRaisesRegex(starling.Error, "frozen weights .* 0.bias.* base model"):
+                site(1, folder)
+
+        with site_jobs.sites(2) as run:
+            run.start("0", 1, functools.partial(site, 0, run.folder(0)))
+            run.start("odd", 1, functools.partial(refused, run.folder(1)))
+            run.results("odd")
+            run.start("1", 1, functools.partial(site, 0, run.folder(1)))
+            self.assertEqual(run.results("0") + run.results("1"), [EVERY, EVERY])
+
+    def test_sharded_all_reduce_refuses_a_parameter_without_a_gradient(self):
+        def site(_, folder):
+            model = net()
+            model[0].unused = torch.nn.Linear(2, 2).double()
+            fully_shard(model)
+            settings = {"min_workers": 2}
+            loop = apis.wrap(
+                "DataParallel", model, apis.adamw(model), "allreduce", site=folder, set=settings
+            )
+            with self.assertRaisesRegex(starling.RunError, "unused.* find_unused_parameters=True"):
+                train_step(loop, next(steps := loop.api.steps(2)))
+            steps.close()
+
+        at_two_sites(site)
 
     def test_sites_with_the_same_examples_are_warned(self):
         def site(_, folder):

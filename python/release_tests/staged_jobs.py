@@ -26,7 +26,7 @@ def on_nodes_of(processes: int) -> None:
 def history(change: int = CHANGE) -> dict[str, Any]:
     """Returns that of a run which makes local steps from `change` on."""
     choices = [{"at_step": 0, **EXACT}, {"at_step": change, **LOCAL, "group": "node"}]
-    return {"choice": choices[change == 0 :], "revision": 2}
+    return {"choice": choices[change == 0 :], "revision": 3}
 
 
 def replaying(change: int = CHANGE) -> dict[str, Any]:

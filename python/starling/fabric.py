@@ -13,6 +13,7 @@ from torch.utils.data import DataLoader
 from starling._base import _config, _torch_internals
 from starling._base._errors import ConfigError
 from starling._frameworks import _worker_files
+from starling._frameworks._lightning_precision import unscale_before_clipping
 from starling._frameworks._snapshot import snapshot
 from starling._frameworks.sites import _loaders
 from starling._frameworks.sites._sampler import check_count
@@ -85,6 +86,7 @@ class Strategy(DDPStrategy):
             )
         model = DataParallel(module, self._determine_ddp_device_ids(), **self._ddp_kwargs)
         self._models = [*self.models, model]
+        unscale_before_clipping(self.precision)
         if self._site:
             self._site.attach(model)
         return model

@@ -25,6 +25,7 @@ from starling._frameworks.sites._site import Site
 from starling._loop._data_parallel import DataParallel
 from starling._loop._handle import TrainingHandle, declare_timeout, unwrapped_optimizer
 from starling._loop._optimizer import Optimizer
+from starling._method.plan._frozen_properties import pretrained_weights
 from starling._method.plan._options import full_name
 from starling._method.plan._stages import QUANTIZED
 
@@ -92,10 +93,7 @@ def _unsaved_weights(model: torch.nn.Module) -> frozenset[str]:
     # The Trainer saves all weights of a module that merely contains a PEFT model.
     if not (hasattr(model, "peft_config") and hasattr(model, "save_pretrained")):
         return frozenset()
-    weights = dict(model.named_parameters())
-    # from_pretrained() draws those that the files lack, such as RoBERTa's pooler, anew each time.
-    loaded = [name for name, weight in weights.items() if hasattr(weight, "_is_hf_initialized")]
-    return frozenset(map(_torch_internals.without_wrappers, loaded or weights))
+    return pretrained_weights(model)
 
 
 class _StarlingCallback(transformers.TrainerCallback):
@@ -279,9 +277,9 @@ class Trainer(transformers.Trainer):
             _torch_internals.require(_SITE_NEEDS, _TESTED)
             _torch_internals.expect(_SITE_EXPECTS, _TESTED)
             self._site_loop = TrainerSiteLoop(self, site)
-            if checks_base_model:  # FSDP2 has not replaced the parameters yet.
-                model = self.accelerator.unwrap_model(self.model, keep_torch_compile=False)
-                site.set_unsaved_weights(_unsaved_weights(model))
+            # FSDP2 has not replaced the parameters yet.
+            model = self.accelerator.unwrap_model(self.model, keep_torch_compile=False)
+            site.set_unsaved_weights(_unsaved_weights(model) if checks_base_model else frozenset())
         self._refuse_unsupported()
         # These methods begin as DDP, unless the script names its workers.
         has_groups = options.get("group") or self.is_fsdp_enabled
@@ -337,6 +335,7 @@ class Trainer(transformers.Trainer):
     def _start(self, run: Optimizer | DataParallel) -> None:
         """Trains with `run` in one job."""
         TrainingHandle(run).refuse_timed_intervals()
+        TrainingHandle(run).allow_local_steps()
         self.starling = run
         self._averages_tokens |= self.args.average_tokens_across_devices
         if not TrainingHandle(run).facts.workers_are_equal:

@@ -54,6 +54,8 @@ class StageJob(NamedTuple):
     may_merge_buckets: bool
     may_quantize: bool
     run_steps: int
+    allows_local_steps: bool
+    is_in_join: bool  # Local steps cannot begin there.
 
 
 class ProbeResult(NamedTuple):
@@ -107,6 +109,7 @@ class StageChooser:
         self._rate_over_probe = 1.0
         # It outlasts a return to more bits, which the estimate alone would undo again and again.
         self._quantized_excess_ms = 0.0
+        self.has_postponed_local_steps = False  # until join() ends
 
     @property
     def has_chosen(self) -> bool:
@@ -134,12 +137,16 @@ class StageChooser:
         if math.isinf(self._usual_wait_ms):
             self._usual_wait_ms = waits.wait_ms
         verdict = self._verdict(waits, job, running)
-        if verdict.chosen.timetable is not None and self._probed and self._probed.obstacle:
-            self._report.tell_obstacle(self._probed.obstacle)
+        if verdict.chosen.timetable is not None and not self._may_leave(verdict, waits, job):
             verdict = verdict.without_local_steps()
         due = self._due_change(verdict, waits, job) if self._probed else None
         if waits.kind is WindowKind.LATER:
             due = self._lasting_change(due, verdict, waits)
+        if due is not None and due.chosen.timetable is not None and job.is_in_join:
+            self.has_postponed_local_steps = True
+            self._report.tell_local_steps_after_join(due.chosen_width, due.chosen)
+            verdict = due.without_local_steps()
+            due = None if verdict.stays else verdict
         if due is not None:
             self._is_provisional = waits.kind is WindowKind.EARLY
             self._review.restart()
@@ -149,6 +156,18 @@ class StageChooser:
         if waits.kind is WindowKind.FIRST:
             self._report.tell_stay(verdict.running, verdict.gain, waits, job.is_on_one_machine)
         return None
+
+    def _may_leave(self, verdict: _Verdict, waits: Waits, job: StageJob) -> bool:
+        """Returns whether the script can make the local steps of `verdict`, and else tells why."""
+        if self._probed is None or self.has_postponed_local_steps:
+            return False
+        if self._probed.obstacle:
+            self._report.tell_obstacle(self._probed.obstacle)
+            return False
+        if not job.allows_local_steps and waits.kind is not WindowKind.EARLY:
+            if self._is_link_slow(waits, job, verdict.running):
+                self._report.offer_local_steps(verdict.chosen_width, verdict.chosen)
+        return job.allows_local_steps
 
     def _needs_probe(self, waits: Waits, job: StageJob, running: Stage) -> bool:
         has_grown = waits.wait_ms > _WAIT_GROWTH * self._usual_wait_ms

@@ -21,6 +21,10 @@ def _describe_width(all_reduce: _engine.MethodPrediction) -> str:
     return "Exact all-reduce" if is_exact else all_reduce.method.capitalize()
 
 
+def _sooner(before: _engine.MethodPrediction, after: _engine.MethodPrediction) -> str:
+    return f"should reach a loss {1 - before.speedup / after.speedup:.0%} sooner"
+
+
 class StageReport:
     """Prints in the job's first process."""
 
@@ -29,11 +33,16 @@ class StageReport:
         self._to_fix_recipe = f'To fix the choice, pass method="{recipe}", group="node"'
         self._prints = prints
         self._goodput = PrintedGoodput()
-        self._obstacle = ""
+        self._told: set[str] = set()  # the topics that come up only once
 
     def _tell(self, sentences: list[str]) -> None:
         if self._prints:
             print_message(sentences)
+
+    def _tell_once(self, topic: str, sentences: list[str]) -> None:
+        if topic not in self._told:
+            self._told.add(topic)
+            self._tell(sentences)
 
     def _describe_all_reduce(self, chosen: _engine.MethodPrediction) -> list[str]:
         recipe = QUANTIZED if chosen.bits else ALL_REDUCE
@@ -74,9 +83,33 @@ class StageReport:
         self._tell_choice(running, sentences)
 
     def tell_obstacle(self, obstacle: str) -> None:
-        if obstacle != self._obstacle:
-            self._obstacle = obstacle
-            self._tell([f"auto will make no local steps, which this script rules out: {obstacle}."])
+        refusal = f"auto will make no local steps, which this script rules out: {obstacle}."
+        self._tell_once(obstacle, [refusal])
+
+    def offer_local_steps(
+        self, all_reduce: _engine.MethodPrediction, local_steps: _engine.MethodPrediction
+    ) -> None:
+        sentences = [
+            f"auto stays synchronous. Local steps {_sooner(all_reduce, local_steps)} on this link,",
+            "but they give each node a model of its own. To allow them, write the loop as",
+            "`for step in model.steps(total):`, or pass local_steps=True and call average() in all",
+            "processes before you save or evaluate.",
+        ]
+        self._tell_once("offer", sentences)
+
+    def tell_local_steps_after_join(
+        self, all_reduce: _engine.MethodPrediction, local_steps: _engine.MethodPrediction
+    ) -> None:
+        sooner = _sooner(all_reduce, local_steps)
+        self._tell([f"Once join() has ended, auto makes local steps, which {sooner}."])
+
+    def tell_zero_across_nodes(self) -> None:
+        sentences = [
+            "ZeroRedundancyOptimizer sends all weights between the nodes in every step, and auto",
+            "cannot compress those. Give it process_group=starling.node_group(), so that each node",
+            "shards the optimizer's state by itself.",
+        ]
+        self._tell_once("zero", sentences)
 
     def tell_no_kernels(self, problem: str) -> None:
         self._tell([f"auto will not quantize gradients, because {problem}."])
@@ -93,7 +126,7 @@ class StageReport:
         waits: Waits,
         step: int,
     ) -> None:
-        sooner = f"should reach a loss {1 - running.speedup / chosen.speedup:.0%} sooner"
+        sooner = _sooner(running, chosen)
         if chosen.method == _engine.EXACT_METHOD:
             self._tell_choice(chosen, [f"The link is faster, so it is exact from step {step} on."])
         elif chosen.timetable is None:

@@ -13,7 +13,7 @@ class StepTimes(NamedTuple):
     reductions: float = 0
     # The script would not need these parts of the period either.
     work_ms: float = 0  # to convert and to send the buckets
-    overhead_ms: float = 0  # the rest of Starling's code, on a CPU
+    overhead_ms: float = 0  # an optimizer's own exchanges, and on a CPU the rest of our code
     reducer_ms: float = 0  # DDP's copies into and out of the buckets, on a CPU
 
     @property

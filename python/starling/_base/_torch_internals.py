@@ -422,8 +422,8 @@ def before_ddp_forward(ddp: DistributedDataParallel) -> None:
     ddp._pre_forward()
 
 
-def after_ddp_forward(ddp: DistributedDataParallel, output: object) -> object:
-    return ddp._post_forward(output)
+def after_ddp_forward(ddp: DistributedDataParallel, outputs: list[object]) -> list[object]:
+    return list(ddp._post_forward(outputs))
 
 
 def broadcast_buffers(ddp: DistributedDataParallel) -> None:
@@ -771,6 +771,24 @@ def edit_save_plans(
     if join is not None:
         planner_class.create_local_plan = create_and_edit
         setattr(module, _JOIN_PLANS, lambda all_plans, *a, **k: join(edit_all(all_plans), *a, **k))
+
+
+def save_from_lowest_rank() -> None:
+    """Makes later saves take each entry from the first process that has it, and not from any."""
+    if module := sys.modules.get(_CHECKPOINT):
+        _prefer_lowest_rank(module.DefaultSavePlanner)
+
+
+@functools.cache
+def _prefer_lowest_rank(planner_class: Any) -> None:
+    set_up = planner_class.set_up_planner
+
+    @functools.wraps(set_up)
+    def set_up_planner(planner: "DefaultSavePlanner", *arguments: Any, **options: Any) -> None:
+        planner.dedup_save_to_lowest_rank = True
+        set_up(planner, *arguments, **options)
+
+    planner_class.set_up_planner = set_up_planner
 
 
 def for_each(operation: str, *operands: Any, **factors: float) -> Any:

@@ -87,20 +87,36 @@ def bare_record(session: Session, steps: int, cause: str) -> Record:
     return record
 
 
+def _steps_of(record: Record) -> int:
+    return int(record["steps"] if "steps" in record else record["engine"]["steps"])
+
+
+def _from_model_of(session: Session, record: Record, of_what: str) -> Record:
+    cause = f"the checkpoint is of {of_what}, so the method starts from its model"
+    of_model = {
+        key: record[key] for key in (*_SHARD_KEYS, "parameters", "buffers") if key in record
+    }
+    return of_model | bare_record(session, _steps_of(record), cause)
+
+
 def for_method_of(session: Session, record: Record) -> Record:
-    """Lets any method continue from method="auto" while that was all-reduce, as it can from DDP."""
+    """Lets any method continue from method="auto" while that was all-reduce, as it can from DDP.
+
+    "auto" also continues across a change between one worker, who runs all-reduce, and several.
+    """
     if not record.get(STAGES) or record.get(AUTO):
+        algorithms = {"allreduce", "overlapped_diloco"} - {session.facts.algorithm}
+        is_of_other = len(algorithms) == 1 and f'"{algorithms.pop()}"' in record["method"]
+        if is_of_other and session.options.method == "auto":
+            if 1 in (record["workers"], session.facts.workers):
+                return _from_model_of(session, record, "another number of workers")
         return record
-    steps = int(record["steps"] if "steps" in record else record["engine"]["steps"])
+    steps = _steps_of(record)
     if session.options.takes_over and not session.local_engine.steps():  # It then loses nothing.
         engine = {"steps": torch.tensor([steps], device="cpu")}
         own = {"worker": session.plan.worker, LANES: session.next_lanes, "engine": engine}
         return bare_record(session, steps, "") | own | {"bytes_sent": record.get("bytes_sent", 0)}
-    cause = "the checkpoint is of all-reduce, so the method starts from its model"
-    of_model = {
-        key: record[key] for key in (*_SHARD_KEYS, "parameters", "buffers") if key in record
-    }
-    return of_model | bare_record(session, steps, cause)
+    return _from_model_of(session, record, "all-reduce")
 
 
 def prepare_distributed_saves() -> None:

@@ -62,7 +62,7 @@ class FrameworkReport:
     properties: tuple[Property, ...] = ()
     of_data: tuple[Property, ...] = ()  # A checkpoint does not record these.
     # The framework saves a model without these weights, and their files supply them when it is
-    # loaded. The names are without those of wrappers.
-    unsaved_weights: frozenset[str] = frozenset()
+    # loaded. The names are without those of wrappers. None means that the script may save anything.
+    unsaved_weights: frozenset[str] | None = None
     epoch_split: str = ""  # how the sites divide an epoch, if they do
     sampler_splits: frozenset[str] = frozenset()  # the same for each starling.Sampler

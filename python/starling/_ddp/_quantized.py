@@ -1,5 +1,6 @@
 """Hands DDP's buckets to the quantized all-reduce of comm/two_stage_all_reduce.h."""
 
+import collections
 from typing import NamedTuple, Protocol
 
 import torch
@@ -47,6 +48,19 @@ class BackwardPass(NamedTuple):
 def needs_exact_gradients(optimizer: torch.optim.Optimizer) -> bool:
     """LBFGS takes differences of gradients, which would consist of the codec's noise."""
     return isinstance(optimizer, torch.optim.LBFGS)
+
+
+def peers_of(rank: int, node_of_rank: list[int]) -> list[int]:
+    """Returns the processes with which `rank` may exchange messages (comm/two_stage_plan.h)."""
+    others = [other for other in range(len(node_of_rank)) if other != rank]
+    if len(set(collections.Counter(node_of_rank).values())) > 1:  # The nodes' shares differ.
+        return others
+    places = [node_of_rank[:one].count(node) for one, node in enumerate(node_of_rank)]
+    return [
+        other
+        for other in others
+        if node_of_rank[other] == node_of_rank[rank] or places[other] == places[rank]
+    ]
 
 
 # gloo may write into the memory of these, also after a backward pass has failed.

@@ -40,6 +40,31 @@ def _training_only(module: torch.nn.Module, trained: set[torch.Tensor]) -> Itera
             parameter.requires_grad = not parameter.requires_grad
 
 
+class _ForwardPass:
+    """Joins the calls of several modules, such as two towers, into one forward pass of DDP."""
+
+    def __init__(self) -> None:
+        self._outputs: dict[int, object] = {}  # by module, if DDP searches their graphs
+        self._identity: tuple[int, int, bool] | None = None
+
+    def before(self, ddp: DistributedDataParallel, module: torch.nn.Module, passes: int) -> None:
+        """A backward pass ends the forward pass, and so does the second call of a module."""
+        identity = id(ddp), passes, ddp.require_backward_grad_sync
+        if identity != self._identity or id(module) in self._outputs:
+            self._identity = identity
+            self._outputs.clear()
+            _torch_internals.before_ddp_forward(ddp)
+
+    def after(
+        self, ddp: DistributedDataParallel, module: torch.nn.Module, output: object
+    ) -> object:
+        earlier = [*self._outputs.values()]
+        has_towers = len(_hooks.roots_of(ddp.module)) > 1
+        searches = ddp.find_unused_parameters and ddp.require_backward_grad_sync
+        self._outputs[id(module)] = output if has_towers and searches else None
+        return _torch_internals.after_ddp_forward(ddp, [*earlier, output])[-1]
+
+
 class Replicas:
     """A DDP with the script's `options`, or none while this process is alone.
 
@@ -248,6 +273,7 @@ class Replicas:
     def attach(self, before_forward: Callable[[], None]) -> list[RemovableHandle]:
         """Runs DDP in hooks of the module, for a script that has no wrapper to call."""
         reference = weakref.ref(self)
+        forward_pass = _ForwardPass()
 
         @_hooks.not_compiled
         def before(module: torch.nn.Module, _: object) -> None:
@@ -259,14 +285,15 @@ class Replicas:
                 # A script that was written for DDP sets DDP's flag on the model.
                 syncs = replicas.syncs and vars(module).get("require_backward_grad_sync", True)
                 replicas.ddp.require_backward_grad_sync = syncs
-                _torch_internals.before_ddp_forward(replicas.ddp)
+                passes = replicas.hook.passes if replicas.hook else 0
+                forward_pass.before(replicas.ddp, module, passes)
 
         @_hooks.not_compiled
         def after(module: torch.nn.Module, _: object, output: object) -> object:
             replicas = reference()
             if replicas is None or replicas.ddp is None or not torch.is_grad_enabled():
                 return None
-            return _torch_internals.after_ddp_forward(replicas.ddp, output)
+            return forward_pass.after(replicas.ddp, module, output)
 
         roots = _hooks.roots_of(self.module)
         handles = [_torch_internals.before_forward(root, before) for root in roots]

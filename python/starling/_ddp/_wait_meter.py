@@ -35,6 +35,7 @@ class _Spans:
     waits: list[_Span] = dataclasses.field(default_factory=list)  # They lie inside those.
     overlaps: list[_Span] = dataclasses.field(default_factory=list)  # one for each backward pass
     copies_out: list[_Span] = dataclasses.field(default_factory=list)  # of DDP's buckets, on a CPU
+    of_optimizer: list[_Span] = dataclasses.field(default_factory=list)  # steps that communicate
 
 
 class _Step(NamedTuple):
@@ -56,6 +57,7 @@ class WaitMeter:
         self._spans = _Spans()
         self._first_bucket: Instant | None = None
         self._copies_begin: Instant | None = None
+        self._optimizer_begin: Instant | None = None
         self._steps: collections.deque[_Step] = collections.deque()
         self._is_on_cpu = device.type == "cpu"
         self._script_time = ScriptTimeReader(device)
@@ -111,6 +113,15 @@ class WaitMeter:
         if self._last_end is not None:
             self._spans.waits.append(_Span(begin, self._now()))
 
+    def time_exchange_of_optimizer(self, has_begun: bool) -> None:
+        """Encloses a step() that communicates, which one worker alone would not have to."""
+        if self._last_end is None:
+            self._optimizer_begin = None
+        elif has_begun:
+            self._optimizer_begin = self._now()
+        elif self._optimizer_begin is not None:
+            self._spans.of_optimizer.append(_Span(self._optimizer_begin, self._now()))
+
     def end_step(self) -> None:
         end = self._now()
         script = self._script_time.take()
@@ -143,7 +154,7 @@ class WaitMeter:
             overlap_ms=_total_ms(spans.overlaps),
             reductions=len(spans.overlaps),
             work_ms=work_ms,
-            overhead_ms=lost_ms - work_ms,
+            overhead_ms=lost_ms - work_ms + _total_ms(spans.of_optimizer),
             # The copies into the buckets cannot be timed, and take about as long as those out.
             reducer_ms=2 * _total_ms(spans.copies_out),
         )

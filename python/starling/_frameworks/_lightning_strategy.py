@@ -15,6 +15,7 @@ from starling._frameworks._callback_edits import EditGuard, FinalEdits
 from starling._frameworks._lightning_checkpoint_choice import CheckpointChoice
 from starling._frameworks._lightning_moving_averages import MovingAverages
 from starling._frameworks._lightning_package import pl
+from starling._frameworks._lightning_precision import unscale_before_clipping
 from starling._frameworks._lightning_signals import DeferredSignalHandlers
 from starling._frameworks._lightning_site_loop import LightningSiteLoop
 from starling._frameworks._snapshot import snapshot
@@ -78,6 +79,8 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
 
     def _attach(self, trainer: "Trainer", model: DataParallel) -> None:
         TrainingHandle(model).refuse_timed_intervals()
+        TrainingHandle(model).allow_local_steps()
+        unscale_before_clipping(self.precision_plugin)
         self.starling = model
         self._moving_averages = MovingAverages(trainer, model, is_site=self._site is not None)
         self._average_around_hooks(trainer)

@@ -64,6 +64,7 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
         deterministic: As for `starling.Optimizer`.
         average_buffers: As for `starling.Optimizer`.
         closing_report: As for `starling.Optimizer`.
+        local_steps: As for `starling.Optimizer`.
         **options: DDP's. Each is honoured, has no effect on the result, or is refused.
             `process_group` has the processes that mix, and only they need to make this call.
 
@@ -90,6 +91,7 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
         deterministic: bool = False,
         average_buffers: bool = False,
         closing_report: bool = True,
+        local_steps: bool = False,
         **options: Any,
     ) -> None:
         torch.nn.Module.__init__(self)
@@ -140,6 +142,7 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
             broadcast_buffers=ddp_options.get("forward_sync_buffers", self.broadcast_buffers),
             average_buffers=average_buffers,
             closing_report=closing_report,
+            local_steps=local_steps,
             find_unused_parameters=self.find_unused_parameters,
             replicas=in_group,
         )

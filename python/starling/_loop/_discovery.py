@@ -2,7 +2,7 @@
 
 import gc
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple, Protocol
 
 import torch
@@ -11,6 +11,7 @@ import torch.distributed as dist
 from starling._base import _torch_internals
 from starling._base._errors import ConfigError
 from starling._checkpoints import _saved_state
+from starling._loop._active_optimizers import overlap
 from starling._model import _optimizer_patch
 from starling._model._optimizer_patch import OptimizerPatch, PatchOwner
 from starling._model._wrapper_optimizers import parameters_of
@@ -37,6 +38,24 @@ _copies: "weakref.WeakSet[torch.nn.Module]" = weakref.WeakSet()
 _owner_cache: "weakref.WeakKeyDictionary[torch.optim.Optimizer, _CachedOwners]" = (
     weakref.WeakKeyDictionary()
 )
+# Those whose wrapper was closed after they had trained, in that order.
+_retired: "weakref.WeakKeyDictionary[torch.optim.Optimizer, None]" = weakref.WeakKeyDictionary()
+
+
+def set_retired(optimizer: torch.optim.Optimizer, is_retired: bool) -> None:
+    _retired.pop(optimizer, None)
+    if is_retired:
+        _retired[optimizer] = None
+
+
+def current(optimizers: Iterable[torch.optim.Optimizer]) -> list[torch.optim.Optimizer]:
+    """Leaves out each retired optimizer whose parameters a newer one has."""
+    given = [*optimizers]
+    kept = [one for one in given if one not in _retired]
+    for retired in reversed([*_retired]):
+        if retired in given and not any(overlap(retired, one) for one in kept):
+            kept.append(retired)
+    return [one for one in given if one in kept]
 
 
 def set_listed(owner: Owner, is_listed: bool) -> None:

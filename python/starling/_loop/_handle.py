@@ -158,6 +158,10 @@ class TrainingHandle:
         """Starts the method from a checkpoint that holds nothing of it."""
         self._trainings.start_for_steps().start_at(steps)
 
+    def allow_local_steps(self) -> None:
+        """Says that the framework saves and evaluates the workers' average."""
+        self._trainings.allow_local_steps()
+
     def end_with_average(self) -> None:
         """Follows the run's last update, as in steps(). All processes call it."""
         for training in self._trainings.running():

@@ -6,8 +6,7 @@ from starling._base._errors import ConfigError
 from starling._method.engine._session import Session
 from starling._method.plan._loop_plan import Plan
 from starling._method.plan._options import Options
-from starling._model import _cuda_graphs
-from starling._model._parameters import Groups, Parameters, ignored
+from starling._model._parameters import Groups, ignored
 from starling._model._wrapper_optimizers import parameters_of
 
 _OF_ENGINE = torch.float64, torch.float32, torch.bfloat16, torch.float16
@@ -26,17 +25,6 @@ def plannable(model: torch.nn.Module, groups: Groups) -> Groups:
     return [{**group, "params": [*filter(fits, group["params"])]} for group in groups]
 
 
-def why_weights_stay(parameters: Parameters) -> str:
-    """Returns why they cannot move into the flat vector of local steps, if they cannot."""
-    if _cuda_graphs.has_graphed_module(parameters.model):
-        return "a CUDA graph has captured the addresses of the weights"
-    try:
-        parameters.check_untied()
-    except ConfigError as error:
-        return str(error)
-    return ""
-
-
 def find(
     base: Session,
     options: Options,
@@ -48,10 +36,9 @@ def find(
     for optimizer in optimizers:
         try:
             plan = Plan(base.mesh.for_trial(), options, model, optimizer, optimizer.param_groups)
+            plan.parameters.check_untied()
         except ConfigError as error:
             return str(error)
-        if reason := why_weights_stay(plan.parameters):
-            return reason
         if plan.inner is not None and plan.inner.seems_to_copy_weights():
             return f"{type(optimizer).__name__} keeps its own copy of the weights"
     if not {*map(id, base.parameters.params)} & {

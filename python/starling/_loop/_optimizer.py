@@ -70,8 +70,9 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         run_name: The name of that run, equal at all sites. It tells a new run from a restart.
         offload: Keeps the outer step's anchor, momentum and error feedback in host memory, and
             makes that step on the CPU. The GPU still compresses, unless `deterministic` is set or
-            `overlapped_diloco` runs with `one_bit`. It is the default with `site`, except that
-            `method="auto"` then moves the state to a GPU that has room.
+            the compressor is `tiled_hadamard`, or `one_bit` under `overlapped_diloco`. It is the
+            default with `site`, except that `method="auto"` then moves the state to a GPU that has
+            room.
         lanes: Into how many parts a new run across sites cuts the model, if this site is its
             first. The default is its number of processes. With "whole", each process of DDP sends
             the whole model in place of its share, also with `group`.
@@ -87,6 +88,8 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
             parameters without a gradient, at the cost of a small all-reduce in each step. The other
             methods always do.
         closing_report: Lets the first process print what `metrics` has measured, at the run's end.
+        local_steps: Lets `method="auto"` change to local steps on a slow link, as a loop over
+            `steps` does. The script must then save and evaluate the workers' average.
 
     Raises:
         ConfigError: An argument is wrong or unsupported, or differs between workers.
@@ -120,6 +123,7 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         average_buffers: bool = False,
         find_unused_parameters: bool = False,
         closing_report: bool = True,
+        local_steps: bool = False,
     ) -> None:
         options = Options(
             full_name(method),
@@ -135,6 +139,7 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
             average_buffers=average_buffers,
             find_unused_parameters=find_unused_parameters,
             closing_report=closing_report,
+            local_steps=local_steps,
             names_workers=group is not None,
         )
         if inner is not None and begins_as_ddp(options):

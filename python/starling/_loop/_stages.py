@@ -26,13 +26,14 @@ from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._comm._worker_mesh import WorkerMesh
 from starling._ddp._compression_meter import Compression, CompressionMeter
 from starling._ddp._hook import GradientHook
-from starling._ddp._quantized import Codec, RankPlacement, needs_exact_gradients
+from starling._ddp._quantized import Codec, RankPlacement, needs_exact_gradients, peers_of
 from starling._ddp._replicas import Replicas
 from starling._ddp._wait_meter import WaitMeter
 from starling._method.engine._session import Session
 from starling._method.engine._state_placement import StateSize, has_room_on_gpu
 from starling._method.plan._options import Options
 from starling._method.plan._stages import Method, Stage, to_text
+from starling._model._wrapper_optimizers import ranks_of_zero
 
 _LONGEST_ALL_REDUCE_SECONDS = 20.0  # On a slower link not even the first steps are exact.
 _FIRST_BITS = 4  # in their place
@@ -70,7 +71,9 @@ class Stages:
             self._recorded = [Stage(0, Method.QUANTIZED, bits=base.facts.compressor_bits)]
         self.is_replayed = self._recorded is not None
         self._keeps_looking = asked.adapts and not self.is_on_one_machine
+        self.allows_local_steps = base.options.local_steps
         self._run_steps = 0
+        self._has_zero_across_nodes = False
         self._may_quantize = True
         self._node_time_share: float | None = None
         self._meter = WaitMeter(self._device)
@@ -83,6 +86,8 @@ class Stages:
         self._connect_job(wrapper)
         if self._device.type != "cpu" and asked.is_auto and not self.is_on_one_machine:
             self._try_kernels()
+        if not self.is_on_one_machine:
+            self._open_connections()
         self._is_link_very_slow = (
             self._recorded is None and not self.is_on_one_machine and self._takes_too_long()
         )
@@ -108,6 +113,11 @@ class Stages:
     @property
     def compression(self) -> Compression | None:
         return CompressionMeter.total(self._compression)
+
+    def _open_connections(self) -> None:
+        """Opens NCCL's for quantized messages while the GPU has room. It is a collective call."""
+        machine_of_rank = _nodes.index_by_rank(self._layout.machines)
+        self.base.comm.warm_up(peers_of(dist.get_rank(), machine_of_rank), 0)
 
     def _try_kernels(self) -> None:
         """Loads them before the first exchange. It is a collective call."""
@@ -152,6 +162,7 @@ class Stages:
         other.close()
         self.wrappers += other.wrappers
         self._may_quantize &= other._may_quantize
+        self.allows_local_steps |= other.allows_local_steps
         self._set_hooks()
 
     def remove(self, replicas: Replicas) -> None:
@@ -175,7 +186,12 @@ class Stages:
                 hook.quantize(codec, placement, self.base.facts.seed)
             else:
                 hook.stop_quantizing()
+        self._advise_on_zero()
         self.restart_meter()
+
+    def _advise_on_zero(self) -> None:
+        if self._has_zero_across_nodes and self.current.method is not Method.EXACT:
+            self._report.tell_zero_across_nodes()
 
     def begin_step(self, step: int) -> None:
         for hook in self.hooks:
@@ -223,11 +239,19 @@ class Stages:
         self.restore([*earlier, stage], stage.at_step)
 
     def note_optimizer(self, optimizer: torch.optim.Optimizer, step: int) -> None:
+        machine_of_rank = _nodes.index_by_rank(self._layout.machines)
+        if len({machine_of_rank[rank] for rank in ranks_of_zero(optimizer)}) > 1:
+            self._has_zero_across_nodes = True
+            self._advise_on_zero()
         if self._may_quantize and needs_exact_gradients(optimizer):
             self._may_quantize = False
             if self.current.method is Method.QUANTIZED:
                 self._report.tell_exact_for(type(optimizer).__name__, step)
                 self.restore(self.entries, step)
+
+    def time_exchange_of_optimizer(self, has_begun: bool) -> None:
+        if self.is_measuring:
+            self._meter.time_exchange_of_optimizer(has_begun)
 
     def set_run_steps(self, steps: int) -> None:
         self._run_steps = steps
@@ -241,11 +265,12 @@ class Stages:
         self._is_link_very_slow = False
         self.stays = True
         if self._takes_too_long(_FIRST_BITS):
-            if not (obstacle := find_obstacle()):
+            if obstacle := find_obstacle():
+                self._report.tell_obstacle(obstacle)
+            elif self.allows_local_steps:
                 self._report.tell_slow_link(_LONGEST_ALL_REDUCE_SECONDS)
                 self._begin(Stage(step, Method.NODES))
                 return
-            self._report.tell_obstacle(obstacle)
         if self.runs_hooks and self._may_quantize and self.current.method is not Method.QUANTIZED:
             self._report.tell_quantized_start(_FIRST_BITS, _LONGEST_ALL_REDUCE_SECONDS)
             self._begin(Stage(step, Method.QUANTIZED, bits=_FIRST_BITS))
@@ -255,6 +280,13 @@ class Stages:
             self.current.at_step < one.at_step <= steps for one in self._recorded
         ):
             self.restore(self.entries, steps)
+
+    def after_join(self, steps: int) -> None:
+        self.begin_step(steps)
+        self.restart_meter()
+        self.replay(steps)
+        if self._chooser.has_postponed_local_steps and self.current.method.is_all_reduce:
+            self._begin(Stage(steps, Method.NODES))
 
     def measure(self, steps: int, find_obstacle: Callable[[], str]) -> None:
         """Follows a step that all processes have made, after which the run has made `steps`."""
@@ -347,6 +379,8 @@ class Stages:
             may_merge_buckets=not any(map(self._keeps_buckets, self.wrappers)),
             may_quantize=self._may_quantize,
             run_steps=self._run_steps,
+            allows_local_steps=self.allows_local_steps,
+            is_in_join=any(replicas.is_in_join for replicas, _ in self.wrappers),
         )
 
     def _must_offload(self) -> bool:
@@ -379,6 +413,7 @@ class Stages:
 
     def options_of_recipe(self, options: Options) -> Options:
         """Returns those of the trainings that make the local steps."""
+        options = dataclasses.replace(options, moves_weights=False)
         if self.current.method is Method.PROCESSES:
             return options
         group = self._node_group()

@@ -17,6 +17,7 @@ from starling._stepping._steps import Idling
 
 def _begin(trainings: Trainings, total: int, start: int | None) -> None:
     check_total(total)
+    trainings.allow_local_steps()
     had_started = bool(trainings.started)
     counting = trainings.start_for_steps()
     counters: list[_first_step.Training] = [*trainings.started]
@@ -30,7 +31,7 @@ def _begin(trainings: Trainings, total: int, start: int | None) -> None:
     warns = trainings.base.mesh.is_first
     _first_step.settle(counters, trainings.all_optimizers(), total, start, plain is None, warns)
     if plain is not None:
-        plain.check_first_step(start, _discovery.find_optimizers(trainings))
+        plain.check_first_step(start, _discovery.current(_discovery.find_optimizers(trainings)))
 
 
 def steps(

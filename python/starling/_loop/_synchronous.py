@@ -23,7 +23,7 @@ from starling._checkpoints._saved_state import KEY, StepSource
 from starling._comm._communicator import Call
 from starling._ddp import _equal_weights
 from starling._ddp._replicas import Replicas
-from starling._loop import _obstacles
+from starling._loop import _discovery, _obstacles
 from starling._loop._active_optimizers import ActiveOptimizers
 from starling._loop._record_hooks import RecordHooks
 from starling._loop._stages import Stages
@@ -35,6 +35,7 @@ from starling._model import _cuda_graphs, _hooks, _optimizer_patch, _optimizer_s
 from starling._model._script_time import script_clock
 from starling._model._wrapper_optimizers import inner_optimizers
 from starling._profiling._profile import Profiler
+from starling._stepping import _schedulers
 
 
 def _note_gradient(profiler: Profiler, index: int, _: torch.Tensor) -> None:
@@ -49,6 +50,7 @@ class _Watched:
     step_hook: RemovableHandle
     has_been_called: bool = False  # if only by another optimizer's step()
     has_stepped: bool = False
+    communicates: bool = False  # in its step()
     passes_at_step: int = 0
 
 
@@ -220,7 +222,7 @@ class SynchronousTraining:
         return not (stages.current.method.is_all_reduce or self.is_in_join)
 
     def _in_common_order(self) -> list[torch.optim.Optimizer]:
-        return self._active.in_common_order(self._watched, self._parameters())
+        return self._active.in_common_order(_discovery.current(self._watched), self._parameters())
 
     def _find_obstacle(self) -> str:
         """Returns why local steps would not suit the script in some process, if they would not."""
@@ -273,6 +275,9 @@ class SynchronousTraining:
             self.owners.remove(owner)
             self.stages.remove(replicas)
         else:
+            for optimizer, watched in self._watched.items():
+                if watched.has_stepped:
+                    _discovery.set_retired(optimizer, True)
             self.release()
             self.stages.close()
 
@@ -328,6 +333,8 @@ class SynchronousTraining:
         self._stepping = optimizer
         if self.stages.is_measuring:
             self._before_step = self.passes, _torch_internals.collectives()
+            if watched.communicates:
+                self.stages.time_exchange_of_optimizer(has_begun=True)
         if self.profiler is not None:
             self.profiler.add(_timeline.BEGIN, _timeline.OPTIMIZER)
         return False
@@ -353,17 +360,22 @@ class SynchronousTraining:
             self.profiler.add(_timeline.END, _timeline.OPTIMIZER)
         was_averaged = self._has_new_mean(optimizer)
         watched = self._watched[optimizer]
+        if watched.communicates:
+            self.stages.time_exchange_of_optimizer(has_begun=False)
         if weakref.ref(optimizer) not in self._active.references:
             if watched.has_stepped:
                 self._obstacle = "several optimizers take turns on the same parameters"
             else:
                 self._active.add(optimizer)
+        if not watched.has_stepped:
+            _discovery.set_retired(optimizer, False)
         watched.has_stepped = True
         watched.passes_at_step = self.passes
         passes, collectives = self._before_step
         # A closure's forward pass may communicate too.
         if self.stages.is_measuring and passes == self.passes:
             if collectives != _torch_internals.collectives():
+                watched.communicates = True
                 self._obstacle = f"{type(optimizer).__name__} communicates in its step"
         if not was_averaged and self.stages.runs_hooks:
             self._check_passes_have_ended()
@@ -501,7 +513,7 @@ class SynchronousTraining:
         return self._are_all_active and (has_pass or not self.is_in_join)
 
     def after_join(self) -> None:
-        """Gives the processes that have finished early the others' step and moments."""
+        """Gives the processes that have finished early the others' step, moments and schedule."""
         base = self.stages.base
         rows = base.comm.checked_barrier(Call.JOIN, self.steps_made, self._steps_since_load)
         if any(row != rows[0] for row in rows):
@@ -510,7 +522,6 @@ class SynchronousTraining:
             source = rows.index(max(rows))
             for optimizer in self._in_common_order():
                 _equal_weights.broadcast_state(optimizer, source, base.parameters.device)
+                _schedulers.broadcast(optimizer.param_groups, source, base.mesh)
         self._earlier_passes = self.passes
-        self.stages.begin_step(self.steps_made)
-        self.stages.restart_meter()
-        self.stages.replay(self.steps_made)
+        self.stages.after_join(self.steps_made)

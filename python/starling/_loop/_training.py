@@ -24,6 +24,7 @@ from starling._loop import _initial_model
 from starling._loop._stages import Stages
 from starling._method import _checks
 from starling._method.engine._averaging import Averager, AverageRequest
+from starling._method.engine._final_average import record_of_average
 from starling._method.engine._session import Session
 from starling._method.engine._state_reconciler import StateReconciler
 from starling._method.engine._stepper import Phase, Stepper
@@ -98,7 +99,7 @@ class Training:
         self._reconciler = StateReconciler(self.stepper)
         mode_class = _overlap.mode_of(session)
         self.mode = mode_class(self.stepper, self._reconciler, StepGuards(session))
-        self.averager = Averager(self.stepper, self._reconciler)
+        self.averager = Averager(self.stepper, self._reconciler, synchronized)
         self._drift_check: ReplicaDriftCheck | None = None
         self._collective_check: ScriptCollectiveCheck | None = None
         self._on_close: list[Callable[[], None]] = []
@@ -386,13 +387,16 @@ class Training:
             self._drift_check.after_save()
         final = self.averager.final
         further = self._stages.record_at(self.stepper.steps) if self._stages else {}
+        own_model = final.own_model if final else self.averager.backup
+        if own_model is not None and not self.session.facts.workers_are_equal:
+            further |= record_of_average(self.session.parameters)
         state = _saved_state.state_dict(
             self.stepper,
             self._reconciler,
             torch_state,
-            final.own_model if final else self.averager.backup,
+            own_model,
             at_top,
-            further | (final.record() if final else {}),
+            further,
         )
         self._last_record_id = id(_saved_state.in_first_group(state))
         return state

@@ -24,7 +24,6 @@ from starling._loop._closing_report import RunMetrics, print_report
 from starling._loop._ddp_arguments import process_group_of
 from starling._loop._discovery import PendingTraining
 from starling._loop._joint_training import JointTraining
-from starling._loop._obstacles import why_weights_stay
 from starling._loop._plain_all_reduce import PlainAllReduce, warn_of_unwrapped_parameters
 from starling._loop._stages import Stages, Wrapper
 from starling._loop._stop import Stop
@@ -83,7 +82,8 @@ def _make_way_for(base: Session) -> None:
 
 def _show_notes(base: Session) -> None:
     notes = list(base.facts.notes)
-    if base.facts.workers == 1 and len(base.mesh.peer_groups) > 1 and not base.facts.replicated:
+    is_alone = base.facts.workers == 1 and len(base.mesh.peer_groups) > 1
+    if is_alone and (base.options.method == "auto" or not base.facts.replicated):
         notes.append("starling: group= holds all processes, so no method has anybody to mix with")
     if base.mesh.is_first:
         for note in notes:
@@ -212,9 +212,6 @@ class Trainings:
         self.stages = Stages(Wrapper(self.replicas, self.base))
         self.synchronous = SynchronousTraining(self.stages, self.options, self, self.clock)
         self.base.parameters.lay_out(self.facts.offsets)
-        if self.stages.is_replayed or not self.stages.is_on_one_machine:
-            if not why_weights_stay(self.base.parameters):
-                self._flatten()
         for root in _hooks.roots_of(self.model):
             self._hooks.append(_torch_internals.before_save(root, _hooks.weakly(self._before_save)))
         if self.only_optimizer is not None:
@@ -242,7 +239,7 @@ class Trainings:
     def all_optimizers(self) -> list[torch.optim.Optimizer]:
         if not self.base.options.gradients_only:
             return [] if self.base.optimizer is None else [self.base.optimizer]
-        return list(self._optimizers) or _discovery.find_optimizers(self)
+        return _discovery.current(self._optimizers or _discovery.find_optimizers(self))
 
     def _search(self) -> None:
         """Takes optimizers before their first step, which GradScaler might skip."""
@@ -307,7 +304,7 @@ class Trainings:
 
     def _pending(self) -> list[PendingTraining]:
         """Returns the trainings that have not started, in an order that all workers share."""
-        found = [*filter(None, map(PendingTraining.of, self._optimizers))]
+        found = [*filter(None, map(PendingTraining.of, _discovery.current(self._optimizers)))]
         if len(found) > 1:
             order = {id(p): k for k, p in enumerate(self.model.parameters())}
             found.sort(key=lambda one: [order.get(id(p), -1) for p in parameters_of(one.optimizer)])
@@ -362,6 +359,9 @@ class Trainings:
             # An optimizer that is displaced after a single step shares its parameters.
             for optimizer in optimizers_in(session.optimizer):
                 self._take(optimizer, was_displaced=training.updates == 1)
+        else:
+            for optimizer in optimizers_in(session.optimizer):
+                _discovery.set_retired(optimizer, True)
 
     # The change from all-reduce to local steps.
 
@@ -584,6 +584,11 @@ class Trainings:
         for training in self.started:
             training.session.site_properties.set_framework_report(report)
 
+    def allow_local_steps(self) -> None:
+        """Says that the loop saves and evaluates the workers' average."""
+        if self.stages is not None:
+            self.stages.allows_local_steps = True
+
     def forbid_idle_steps(self) -> None:
         self.may_idle = False
         for training in self.started:  # Their loop may have begun.
@@ -728,7 +733,7 @@ class Trainings:
             hook.remove()
         for wrapper_patch in self._wrapper_patches:
             wrapper_patch.release()
-        for pending in self._pending():
+        for pending in filter(None, map(PendingTraining.of, self._optimizers)):
             patch = OptimizerPatch.of(pending.optimizer)
             if patch is not None and not _discovery.owners_of(pending.optimizer):
                 patch.release()
@@ -748,6 +753,7 @@ def _start_training(
     """Starts the method for an optimizer, in all wrappers whose models it trains."""
     owners: list[Trainings] = _discovery.owners_of(optimizer)
     base = owners[0].base
+    _discovery.set_retired(optimizer, False)
     if base.facts.is_elastic:
         owners[0]._search_thoroughly()
         if len(pending := owners[0]._pending()) > 1:

@@ -30,10 +30,6 @@ def _is_graphed(forward: object) -> bool:
     return getattr(forward, "__module__", None) == "torch.cuda.graphs"
 
 
-def has_graphed_module(model: torch.nn.Module) -> bool:
-    return any(_is_graphed(vars(module).get("forward")) for module in model.modules())
-
-
 def _replay_cells(forward: object) -> Iterator[types.CellType]:
     """Yields the variables through which a graphed forward calls the replays of its graphs.
 

@@ -135,7 +135,11 @@ def _check_wrappers(model: torch.nn.Module, group: Sequence[int] | None) -> bool
 
 
 def of_model(
-    model: torch.nn.Module, groups: Groups, group: Sequence[int] | None, also: Collection[str]
+    model: torch.nn.Module,
+    groups: Groups,
+    group: Sequence[int] | None,
+    also: Collection[str],
+    may_move: bool,
 ) -> "Parameters":
     """Returns the parameters of `groups` that are trained, or are named in `also`.
 
@@ -144,7 +148,7 @@ def of_model(
     _reshard(model)
     sharded = _check_wrappers(model, group)
     parameters = Parameters(model, groups, also, sharded)
-    if sharded or parameters.has_half:
+    if sharded or parameters.has_half or not may_move:
         return CopiedParameters(model, groups, also, sharded)
     return parameters
 
@@ -715,7 +719,8 @@ class Parameters:
 class CopiedParameters(Parameters):
     """Parameters that cannot be views of a flat vector, so their values are copied in and out.
 
-    FSDP2 owns the memory of its shards, and 16-bit weights are mixed in float32.
+    FSDP2 owns the memory of its shards, and 16-bit weights are mixed in float32. A script that has
+    begun under DDP may hold views of its weights.
     """
 
     is_copy = True

@@ -3,6 +3,7 @@
 Starling's method applies to the innermost optimizers.
 """
 
+import sys
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -101,3 +102,11 @@ class WrapperOptimizerPatch(OptimizerPatch):
                 groups[0][self._key] = pending
             vars(inner).update(param_groups=groups, state=state)
         return result
+
+
+def ranks_of_zero(optimizer: torch.optim.Optimizer) -> list[int]:
+    """Returns those among which a ZeroRedundancyOptimizer broadcasts the weights, or else none."""
+    module = sys.modules.get("torch.distributed.optim")
+    if not isinstance(optimizer, getattr(module, "ZeroRedundancyOptimizer", ())):
+        return []
+    return torch.distributed.get_process_group_ranks(vars(optimizer)["process_group"])

@@ -80,6 +80,8 @@ class StepGuards:
         session = self._session
         if session.facts.is_elastic and session.parameters.sharded:
             needs_all_reduce = session.options.find_unused_parameters
+            if not needs_all_reduce:
+                self._refuse_unused()
         elif not session.facts.is_elastic and session.mesh.has_gpus:
             needs_all_reduce = True  # On a GPU, inspecting the mean would block the host.
         else:
@@ -89,19 +91,22 @@ class StepGuards:
     def unused_in_update(self, has_sent: bool, active: list[int] | None) -> set[int] | None:
         """Returns the parameters that the torch optimizer skips, for Parameters.exposing."""
         facts = self._session.facts
-        parameters = self._session.parameters
         if facts.defers_update or not facts.workers_are_equal:
             return None
         if self._session.options.find_unused_parameters and not has_sent:
             return self._unused_everywhere()
-        has_skipped = len(parameters.missing) == len(parameters.params)
-        if parameters.missing and active is None and not has_skipped:
+        if active is None:
+            self._refuse_unused()
+        return set()
+
+    def _refuse_unused(self) -> None:
+        parameters = self._session.parameters
+        if 0 < len(parameters.missing) < len(parameters.params):  # A skipped step lacks all.
             raise RunError(
                 f"{parameters.names[min(parameters.missing)]} has no gradient, and would be "
                 "updated even if no worker has used it. As under DDP, pass "
                 "find_unused_parameters=True, and leave out in_backward"
             )
-        return set()
 
     def check_second_reduction(self) -> None:
         """Warns if a further, partial backward pass of a step all-reduces the whole model."""

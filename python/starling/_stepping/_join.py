@@ -7,6 +7,7 @@ from starling._base._errors import ConfigError, RunError
 from starling._comm._communicator import Call
 from starling._method.engine._session import Session
 from starling._model._parameters import local
+from starling._stepping import _schedulers
 from starling._stepping._mode import StepMode
 
 
@@ -67,6 +68,10 @@ class Join:
                     self._base.comm.broadcast(local(parameter), max(self._active))
             for mode in self._modes():
                 mode.broadcast_buffers()
+        elif len(self._active) < self._base.mesh.workers:  # Their schedules have fallen behind.
+            mesh = self._base.mesh
+            for mode in self._modes():
+                _schedulers.broadcast(mode.groups(), mesh.peer_groups[0][max(self._active)], mesh)
 
     @contextlib.contextmanager
     def entered(self) -> Iterator[None]:

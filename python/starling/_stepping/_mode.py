@@ -14,6 +14,7 @@ from starling._method.engine._session import Session
 from starling._method.engine._state_reconciler import StateReconciler
 from starling._method.engine._stepper import Phase, Stepper
 from starling._model import _hooks
+from starling._model._parameters import Groups
 from starling._stepping._guards import StepGuards
 
 if TYPE_CHECKING:
@@ -134,6 +135,9 @@ class StepMode:
         profiler = self.set_profiler(None)
         if profiler is not None:
             profiler.cancel(why)
+
+    def groups(self) -> Groups:
+        return self._session.groups()
 
     def join(self, announce: Callable[[], list[int]] | None, of_active: bool = False) -> None:
         """Inside join(), `announce` comes before each step and returns the workers that make it."""

@@ -7,7 +7,8 @@ import dataclasses
 import json
 from collections.abc import Callable
 
-from starling._base import _warnings
+from starling._base import _torch_internals, _warnings
+from starling._base._errors import RunError
 from starling._comm._store import JobStore, poll, with_timeout
 from starling._method import _checks
 from starling._method.engine._averaging import Averager
@@ -53,7 +54,7 @@ class EndReport:
 
 
 class ReplicaDriftCheck:
-    """Warns if workers use different learning rates, or if one's model may pass for the result."""
+    """Refuses different learning rates, and warns if one worker's model may pass for the result."""
 
     def __init__(
         self, stepper: Stepper, averager: Averager, synchronized: Callable[[], set[int]]
@@ -78,6 +79,8 @@ class ReplicaDriftCheck:
         self._hook.remove()
 
     def _after_model_save(self, *_: object) -> None:
+        # torch.distributed.checkpoint would piece the model together from several workers' tensors.
+        _torch_internals.save_from_lowest_rank()
         stepper = self._stepper
         if self._stepped_at < 0 or self._session.has_ended:
             return
@@ -96,13 +99,15 @@ class ReplicaDriftCheck:
         self._rates = [*map(learning_rate, self._session.groups())]
         is_power_of_two = self._stepped_at & (self._stepped_at - 1) == 0
         if is_power_of_two or self._stepped_at % _RATES_EVERY == 0:
-            self._compare_rates(None)
+            if difference := self._compare_rates():
+                with self._session.abort_on_error():
+                    raise RunError(difference)
 
     def after_average(self) -> None:
         if self._averaged_at != self._stepper.steps:
             self._averaged_at = self._stepper.steps
-            self._frozen_check.compare(self._peer_store(), self._stepper.steps)
-            self._compare_rates(None)
+            self._frozen_check.compare()
+            self._warn_of_rates(None)
 
     def after_save(self) -> None:
         self._saved_at = self._stepper.steps
@@ -114,17 +119,22 @@ class ReplicaDriftCheck:
         """Returns the part of the store that this process shares with its peer ranks."""
         return self._session.comm.progress.store.scoped(str(self._session.mesh.rank_in_worker))
 
-    def _compare_rates(self, line: _warnings.Line | None) -> None:
-        """Compares the learning rates with those of the first worker that reached this step."""
+    def _warn_of_rates(self, line: _warnings.Line | None) -> None:
+        """An error would keep the script from saving what it has trained."""
+        if difference := self._compare_rates():
+            _warnings.warn(difference, line)
+
+    def _compare_rates(self) -> str:
+        """Says how the rates differ from those of the first worker that reached this step."""
         session = self._session
         if not self._rates or session.mesh.workers == 1:
-            return
+            return ""
         progress = session.comm.progress
         rates = [f"{rate:.6g}" for rate in self._rates]
         store = self._peer_store()
         key = f"rates/{progress.calls}/{self._stepped_at}"
         if key == self._compared_key:
-            return
+            return ""
         self._compared_key = key
 
         def find_mismatch() -> tuple[int, str, str] | None:
@@ -132,20 +142,19 @@ class ReplicaDriftCheck:
             worker, peer_rates = json.loads(store.first_of(key, report, session.mesh.workers))
             for rate, peer_rate in zip(rates, peer_rates, strict=False):
                 if rate != peer_rate:
-                    is_first_to_warn = progress.store.add("rates/told") == 1
-                    return (worker, rate, peer_rate) if is_first_to_warn else None
+                    return worker, rate, peer_rate
             return None
 
         mismatch = with_timeout(find_mismatch)
-        if mismatch is not None:
-            worker, rate, peer_rate = mismatch
-            _warnings.warn(
-                f"the workers' learning rates differ: in step {self._stepped_at} worker "
-                f"{session.mesh.worker} has {rate} and worker {worker} has {peer_rate}. Their "
-                "models differ, so give a scheduler such as ReduceLROnPlateau a metric from inside "
-                "averaged(), or one that is all-reduced",
-                line,
-            )
+        if mismatch is None:
+            return ""
+        worker, rate, peer_rate = mismatch
+        return (
+            f"the workers' learning rates differ: in step {self._stepped_at} worker "
+            f"{session.mesh.worker} has {rate} and worker {worker} has {peer_rate}. Their models "
+            "differ, so give a scheduler such as ReduceLROnPlateau a metric from inside "
+            "averaged(), or one that is all-reduced"
+        )
 
     def before_end(self, at_exit: bool) -> EndReport | None:
         """Tells the other workers which model this one ends with, and what it has saved."""
@@ -157,8 +166,8 @@ class ReplicaDriftCheck:
         facts = [f"checkpoint {self._saved_at}"]
         is_averaged = self._averaged_at == steps
         if not is_averaged:
-            self._compare_rates(line)
-            self._frozen_check.compare(self._peer_store(), steps)
+            self._warn_of_rates(line)
+            self._frozen_check.compare()
             fingerprint = _checks.fingerprints(session.parameters.params, by_sample=True).sum()
             facts.append(f"model {float(fingerprint):.7g}")
         store = self._peer_store()

@@ -2,11 +2,15 @@
 
 import gc
 from collections.abc import Iterable
+from typing import Any
 
+import torch
 from torch.optim import lr_scheduler
 
 from starling._base import _torch_internals, _warnings
 from starling._base._errors import ConfigError
+from starling._base.gpu._pieces import on_host
+from starling._comm._worker_mesh import WorkerMesh
 from starling._method._state_transfer import check_share
 from starling._method.engine._session import Session
 from starling._model import _optimizer_patch
@@ -52,6 +56,25 @@ def _find(session: Session, groups: Groups) -> list[object]:
             "those that it uses: steps(total, share=[first, second])"
         )
     return check_share(map(named.get, sorted(named)), session.facts.is_elastic)
+
+
+def broadcast(groups: Groups, source: int, mesh: WorkerMesh) -> None:
+    """Gives all processes the hyperparameters and the schedulers' states of the rank `source`."""
+    gc.collect()  # The processes would differ in their garbage.
+    schedulers: list[Any] = sorted(_outermost(groups), key=lambda one: type(one).__name__)
+    settings = [{key: group[key] for key in group.keys() - {"params"}} for group in groups]
+    own = on_host([settings, [scheduler.state_dict() for scheduler in schedulers]], copy=False)
+    settings, states = mesh.gather(lambda: own)[mesh.ranks.index(source)]
+    if mesh.rank == source:
+        return
+    for scheduler, state in zip(schedulers, states, strict=True):
+        scheduler.load_state_dict(state)
+    for group, of_source in zip(groups, settings, strict=True):
+        for key, value in of_source.items():
+            if torch.is_tensor(group.get(key)):  # A compiled step holds its address.
+                group[key].copy_(value)
+            else:
+                group[key] = value
 
 
 def _is_scheduler_of(groups: Groups, candidate: object) -> bool:

@@ -1,7 +1,7 @@
 """Replaces a worker's model by the average of all workers' models, temporarily or permanently."""
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 import torch
@@ -10,6 +10,7 @@ from starling import _engine
 from starling._base import _warnings
 from starling._base._errors import RunError
 from starling._base.gpu._pieces import on_host, pieces
+from starling._method.engine import _frozen_weights
 from starling._method.engine._average_screening import AverageScreen
 from starling._method.engine._final_average import FinalAverage, LocalModelBackup
 from starling._method.engine._kept_average import KeptAverage, checksums_of, restore_buffers
@@ -148,7 +149,11 @@ def _sample(session: Session) -> torch.Tensor:
 class Averager:
     """Implements average() and averaged(), and holds the worker's own model during the latter."""
 
-    def __init__(self, stepper: Stepper, reconciler: StateReconciler) -> None:
+    def __init__(
+        self, stepper: Stepper, reconciler: StateReconciler, synchronized: Callable[[], set[int]]
+    ) -> None:
+        """`synchronized` returns the ids of the parameters that any method trains."""
+        self._synchronized = synchronized
         self._stepper = stepper
         self._reconciler = reconciler
         self.backup: LocalModelBackup | None = None  # inside averaged()
@@ -291,6 +296,8 @@ class Averager:
                 self.screen.average_buffers()
             else:
                 session.buffers.average(session.comm)
+            if not session.facts.is_elastic and _has_partners(session):
+                _frozen_weights.average_if_unequal(session, self._synchronized())
             session.synchronize()
         session.membership.check_counted(stepper.steps, lambda: _has_model_of_run(stepper))
 

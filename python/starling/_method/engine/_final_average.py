@@ -10,7 +10,12 @@ from starling._method.engine._kept_average import checksums_of, restore_buffers
 from starling._method.engine._stepper import Phase
 from starling._model._parameters import Parameters
 
-FINAL_AVERAGE = "final_average"  # its checksums, in the record of a worker that holds it
+FINAL_AVERAGE = "final_average"  # the checksums of any average that the model holds at a save
+
+
+def record_of_average(parameters: Parameters) -> dict[str, str]:
+    """Returns the entry by which a resume recognizes the average in the checkpoint's model."""
+    return {FINAL_AVERAGE: json.dumps(checksums_of(parameters))}
 
 
 class LocalModelBackup(NamedTuple):
@@ -42,10 +47,6 @@ class FinalAverage:
     def is_held_by(self, parameters: Parameters) -> bool:
         """False once the script has loaded or edited weights, which then take precedence."""
         return parameters is self._parameters and checksums_of(parameters) == self._checksums
-
-    def record(self) -> dict[str, str]:
-        """Returns the entry by which a resume recognizes the average in the checkpoint's model."""
-        return {FINAL_AVERAGE: json.dumps(self._checksums)}
 
     def restore_own_model(self) -> None:
         self._parameters.assign(self.own_model.x)

@@ -126,11 +126,21 @@ def _resolve_auto(given: _config.Overrides | None) -> MethodRequest:
     )
 
 
-def resolve(options: Options) -> MethodRequest:
+def resolve(options: Options, workers: int) -> MethodRequest:
     method = options.method
-    if method not in ("auto", RECIPE):
-        return MethodRequest(method, options.overrides)
-    return (_resolve_auto if method == "auto" else _resolve_named)(options.overrides)
+    if not isinstance(options.local_steps, bool):
+        raise ConfigError(f"local_steps is True or False, not {options.local_steps!r}")
+    if options.local_steps and method != "auto":
+        raise ConfigError('local_steps=True belongs to method="auto", and the others are fixed')
+    if method != "auto":
+        is_recipe = method == RECIPE
+        given = options.overrides
+        return _resolve_named(given) if is_recipe else MethodRequest(method, given)
+    asked = _resolve_auto(options.overrides)
+    is_alone = workers == 1 and options.site is None and not begins_as_ddp(options)
+    if is_alone and asked.may_begin_exact:  # The recipe would only change the script's steps.
+        return MethodRequest(_stages.ALL_REDUCE, asked.overrides)
+    return asked
 
 
 def begins_as_ddp(options: Options) -> bool:
@@ -143,4 +153,4 @@ def begins_as_ddp(options: Options) -> bool:
     if is_open and options.method == _stages.QUANTIZED:
         is_mapping = isinstance(options.overrides or {}, Mapping)
         return is_mapping and _flattened(options.overrides).keys() <= _OF_QUANTIZED_STAGE
-    return options.method == "auto" and is_open and resolve(options).may_begin_exact
+    return options.method == "auto" and is_open and _resolve_auto(options.overrides).may_begin_exact

@@ -21,8 +21,9 @@ _TAKEN_OVER = (
     "model"
 )
 _SAME_BASE = (
-    "an adapter fits only the base model that it is trained on, so load the same one. Weights that "
-    "its files lack may differ, and check_base_model=False beside site= allows any difference"
+    "an adapter fits only the base model that it is trained on, so load the same one, and draw any "
+    "other frozen weights with the same seed. The Trainer's check_base_model=False allows any "
+    "difference"
 )
 
 _NamedTensors = list[tuple[str, torch.Tensor]]
@@ -103,8 +104,27 @@ def of_initial_weights(parameters: Parameters) -> Property:
     return Property("the initial weights", digest, False, advice)
 
 
-def of_frozen(parameters: Parameters, unsaved: Collection[str]) -> list[Property]:
-    """Sites must agree on the weights of an adapter's base model that are named in `unsaved`."""
+def pretrained_weights(model: torch.nn.Module) -> frozenset[str]:
+    """Leaves out those that from_pretrained() draws anew each time, such as RoBERTa's pooler."""
+    weights = dict(model.named_parameters())
+    loaded = [name for name, weight in weights.items() if hasattr(weight, "_is_hf_initialized")]
+    return frozenset(map(without_wrappers, loaded or weights))
+
+
+def _is_mostly_frozen(parameters: Parameters) -> bool:
+    frozen, trained = parameters.frozen(), parameters.of_worker
+    return sum(one.numel() for one in frozen) > sum(one.numel() for one in trained)
+
+
+def of_frozen(parameters: Parameters, unsaved: Collection[str] | None) -> list[Property]:
+    """Sites must agree on the weights of an adapter's base model that are named in `unsaved`.
+
+    Without those names, a script may save the trained part of a mostly frozen model alone.
+    """
+    unsaved_others: Collection[str] = ()
+    if unsaved is None:
+        unsaved = pretrained_weights(parameters.model) if _is_mostly_frozen(parameters) else ()
+        unsaved_others = () if adapter_configs(parameters.model) else unsaved
     names = {id(p): without_wrappers(name) for name, p in parameters.model.named_parameters()}
     base_ids = _base_model_ids(parameters.model)
     frozen = [(names[id(parameter)], parameter) for parameter in parameters.frozen()]
@@ -117,5 +137,5 @@ def of_frozen(parameters: Parameters, unsaved: Collection[str]) -> list[Property
         name = f"the frozen weights of the {'/'.join(types)} base model"
         properties.append(_of_tensors(name, base, unsaved))
     if others:
-        properties.append(_of_tensors("the frozen weights", others, ()))
+        properties.append(_of_tensors("the frozen weights", others, unsaved_others))
     return properties

@@ -101,7 +101,7 @@ class Plan:
         has_inner = optimizer is not None or options.gradients_only
         self.has_inner = has_inner
         script_group = mesh.worker_ranks if has_group and options.replicas is None else None
-        parameters = _parameters.of_model(model, groups, script_group, also)
+        parameters = _parameters.of_model(model, groups, script_group, also, options.moves_weights)
         self.parameters = parameters
         if parameters.has_half and not has_inner:
             raise ConfigError(
@@ -122,7 +122,7 @@ class Plan:
         # A GPU gains nothing from small pieces, unless they overlap with the backward pass.
         self.is_whole = not (mesh.has_cpus or options.in_backward)
         saves_memory = self.is_whole and not options.deterministic
-        self.asked = asked or _auto_request.resolve(options)
+        self.asked = asked or _auto_request.resolve(options, self.listed_workers)
         source = _config.source(self.asked.method)
         self._request: _engine.PlanRequest = dict(
             text=source.text,

@@ -38,11 +38,13 @@ class Options:
     offload: bool | None = None
     lanes: int | str | None = None
     closing_report: bool = True
+    local_steps: bool = False
     is_module: bool = False  # A DataParallel reports forward passes, and the model holds weights.
     gradients_only: bool = False  # The script's optimizers step by themselves, as with DDP.
     names_workers: bool = False  # The script has given group=, if only "process".
     replicas: "ProcessGroup | None" = None  # `group`, if a DDP of Starling's own runs over it
     takes_over: bool = False  # from all-reduce, which has made room for the outer step on a GPU
+    moves_weights: bool = True  # into a flat vector. Otherwise that holds copies, if it exists.
     # What else the sites must agree on.
     terms: Agreement = dataclasses.field(default_factory=dict)
     framework_report: FrameworkReport = FrameworkReport()
