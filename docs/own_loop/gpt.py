@@ -66,7 +66,8 @@ def main() -> None:
     training, validation = read(args.text)
     torch.manual_seed(0)
     net = Gpt().to(device)
-    model = starling.DataParallel(net, method=args.method, group=args.group)
+    is_auto = args.method == "auto"  # It may make local steps, since the script averages.
+    model = starling.DataParallel(net, method=args.method, group=args.group, local_steps=is_auto)
     optimizer = torch.optim.AdamW(model.parameters(), lr=3e-3)
     schedule = torch.optim.lr_scheduler.CosineAnnealingLR(optimizer, args.steps)
 

@@ -118,7 +118,9 @@ class ChoiceTest(unittest.TestCase):
                 train(*loop[:2], loop.api.steps(40))
             self.assertEqual(changes_of(loop), {ALL_REDUCE: 0, 2: 3, RECIPE: 11})
             _, leaves, interval = text.getvalue().splitlines()
-            self.assertRegex(leaves, f'leaves all-reduce.*From step 11 on.*"{RECIPE}", group="node"')
+            self.assertRegex(
+                leaves, f'leaves all-reduce.*From step 11 on.*"{RECIPE}", group="node"'
+            )
             self.assertRegex(interval, f'chosen method="{RECIPE}".* for 2 workers.*group="node"')
             recorded = json.loads(json.dumps(loop.api.history))
             replay = started(api, set={"faults": recorded})

@@ -78,7 +78,7 @@ class SpikeTest(unittest.TestCase):
 
     @on(2)
     def test_a_worker_beside_one_that_barely_moves_may_even_raise_its_rate(self):
-        run = Regression(functools.partial(SGD, lr=(1e-4, 1e-9)[dist.get_rank()]))
+        run = Regression(functools.partial(SGD, lr=(1e-4, 1e-9)[dist.get_rank()]), group="process")
         for step in run.steps(lambda _: 1):
             run.optimizer.param_groups[0]["lr"] *= 500 if step == 30 else 1
         self.assertEqual(run.rejections(), [0, 0])

@@ -365,7 +365,7 @@ class HandOverTest(unittest.TestCase):
     def test_large_tensors_reach_a_joiner_in_their_own_layout(self):
         def site(folder):
             torch.manual_seed(os.getpid())
-            model = torch.nn.Sequential(torch.nn.Conv2d(256, 512, 3), torch.nn.Conv2d(512, 64, 3))
+            model = torch.nn.Sequential(torch.nn.Conv2d(256, 512, 3), torch.nn.Conv2d(512, 260, 3))
             model.to(memory_format=torch.channels_last)[0].requires_grad_(False)
             inner, shared = apis.adamw(model[1]), {"table": torch.randn(50, 70).bfloat16().T}
             model(torch.randn(1, 256, 5, 5)).sum().backward()

@@ -187,7 +187,7 @@ class BehaviourTest(unittest.TestCase):
         def backward(module):
             internals.before_ddp_forward(ddp)
             x = torch.full([1, 1], float(dist.get_rank()))
-            internals.after_ddp_forward(ddp, module(x)).sum().backward()
+            internals.after_ddp_forward(ddp, [module(x)])[0].sum().backward()
 
         model = nn.Sequential(nn.Linear(1, 1), nn.Linear(1, 1))
         ddp = DistributedDataParallel(model)

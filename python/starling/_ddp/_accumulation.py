@@ -5,11 +5,13 @@ again and again would let its error grow exponentially. So each process sends on
 all add the mean back. Each judges by its values whether the script has cleared the gradients.
 """
 
+import math
 from collections.abc import Callable
 from typing import NamedTuple
 
 import torch
 
+from starling._base import _torch_internals
 from starling._ddp._buckets import Bucket
 
 # Sums cancel by chance about as often as they are rounded. This is a margin on that.
@@ -17,22 +19,30 @@ _CHANCE_ZEROS = 8
 
 
 class _Subtracted(NamedTuple):
-    """A tensor's gradients, and the previous mean that may have been taken from them."""
+    """A bucket's gradients, and the previous mean that may have been taken from them."""
 
     gradients: torch.Tensor
     mean: torch.Tensor
-    factor: torch.Tensor  # 1 if this process has subtracted it, and otherwise 0
+    sizes: list[int]  # of its tensors
+    factors: torch.Tensor  # by tensor: 1 if this process has subtracted it, and otherwise 0
+
+    def add_mean(self, factors: torch.Tensor) -> None:
+        parts = self.gradients.split(self.sizes), self.mean.split(self.sizes)
+        _torch_internals.for_each("addcmul_", *parts, factors.unbind())
 
 
-def _has_accumulated(gradients: torch.Tensor, mean: torch.Tensor) -> torch.Tensor:
-    """Returns 1 if subtracting `mean` leaves less to send and keeps the zeros, and otherwise 0."""
-    most_lost = _CHANCE_ZEROS * torch.finfo(mean.dtype).eps
+def _have_accumulated(
+    gradients: torch.Tensor, mean: torch.Tensor, sizes: list[int]
+) -> torch.Tensor:
+    """Gives each tensor 1 if subtracting `mean` leaves less to send and keeps its zeros, else 0."""
     dtype = torch.promote_types(mean.dtype, torch.float32)
-    gradients = gradients.to(dtype)
-    mean = mean.to(dtype)
-    squares = mean.dot(mean)
-    lost_squares = mean.dot(mean * (gradients == 0))
-    return ((2 * gradients.dot(mean) > squares) & (lost_squares <= most_lost * squares)).float()
+
+    def norms(values: torch.Tensor) -> torch.Tensor:
+        return torch.stack(_torch_internals.norms([*values.split(sizes)], dtype))
+
+    most_lost = math.sqrt(_CHANCE_ZEROS * torch.finfo(mean.dtype).eps)
+    keeps_zeros = norms(mean * (gradients == 0)) <= most_lost * norms(mean)
+    return ((norms(gradients - mean) < norms(gradients)) & keeps_zeros).float()
 
 
 class PreviousMeans:
@@ -57,15 +67,17 @@ class PreviousMeans:
     def subtract_from(self, bucket: Bucket) -> None:
         if self._means.keys() >= bucket.sizes.keys():
             mean = torch.cat([self._means.pop(key) for key in bucket.sizes])
-            factor = _has_accumulated(bucket.gradients, mean)
-            bucket.gradients.addcmul_(mean, factor, value=-1)
-            self._subtracted.append(_Subtracted(bucket.gradients, mean, factor))
+            sizes = [*bucket.sizes.values()]
+            factors = _have_accumulated(bucket.gradients, mean, sizes)
+            self._subtracted.append(_Subtracted(bucket.gradients, mean, sizes, factors))
+            self._subtracted[-1].add_mean(-factors)
 
     def add_back(self, divisor: int, all_reduce: Callable[[torch.Tensor], None]) -> None:
         """Completes the buckets' means, and forgets the previous ones."""
         if self._subtracted:
-            counts = torch.stack([one.factor for one in self._subtracted])
+            counts = torch.cat([one.factors for one in self._subtracted])
             all_reduce(counts)
-            for (gradients, mean, _), share in zip(self._subtracted, counts / divisor, strict=True):
-                gradients.addcmul_(mean, share)
+            shares = (counts / divisor).split([len(one.sizes) for one in self._subtracted])
+            for one, of_bucket in zip(self._subtracted, shares, strict=True):
+                one.add_mean(of_bucket)
         self.clear()

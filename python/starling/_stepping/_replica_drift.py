@@ -99,9 +99,7 @@ class ReplicaDriftCheck:
         self._rates = [*map(learning_rate, self._session.groups())]
         is_power_of_two = self._stepped_at & (self._stepped_at - 1) == 0
         if is_power_of_two or self._stepped_at % _RATES_EVERY == 0:
-            if difference := self._compare_rates():
-                with self._session.abort_on_error():
-                    raise RunError(difference)
+            self._check_rates()
 
     def after_average(self) -> None:
         if self._averaged_at != self._stepper.steps:
@@ -119,9 +117,20 @@ class ReplicaDriftCheck:
         """Returns the part of the store that this process shares with its peer ranks."""
         return self._session.comm.progress.store.scoped(str(self._session.mesh.rank_in_worker))
 
+    def _check_rates(self) -> None:
+        options = self._session.options
+        if options.names_workers and options.group is None:  # They are meant to differ.
+            self._warn_of_rates(None)
+        elif difference := self._compare_rates():
+            with self._session.abort_on_error():
+                raise RunError(f'{difference}. If they are meant to differ, pass group="process"')
+
     def _warn_of_rates(self, line: _warnings.Line | None) -> None:
-        """An error would keep the script from saving what it has trained."""
-        if difference := self._compare_rates():
+        """At an average or the end, an error would keep the script from saving its result."""
+        store = self._session.comm.progress.store
+        if (difference := self._compare_rates()) and with_timeout(
+            lambda: store.add("rates/told")
+        ) == 1:
             _warnings.warn(difference, line)
 
     def _compare_rates(self) -> str:

@@ -16,7 +16,7 @@ The exit code is 1 if auto misses a goal in a cell with nodes:
   exact    where DDP waits for under 5 % of its step, it has DDP's bits and 1.03 times its step time
   sooner   elsewhere its expected time to a loss is below that of every peer
   bytes    in a quantized step a node sends under twice the quantized model, and in a
-           synchronization of local steps 1.5 one-bit models for each other node, plus headers
+           synchronization of local steps 1.5 two-bit models for each other node, plus headers
 """
 
 import argparse
@@ -60,8 +60,8 @@ PEERS = ["DDP", "DDP bf16", "Decent-DP"]
 
 _BUCKET_MB = 0.25
 _MODEL_BYTES = 4 * sleeping_net.PARAMETERS
-_ONE_BIT_MODEL_BYTES = sleeping_net.PARAMETERS * (2048 / 8 + 8) / 2048
-_BITS_OF_SCALE = 32 / 256  # for each quantized parameter
+_BITS_OF_SCALE = 0.25  # for each quantized parameter
+_TWO_BIT_MODEL_BYTES = sleeping_net.PARAMETERS * (2 + _BITS_OF_SCALE) / 8
 _MODELS_PER_PEER = 1.5
 _MODELS_OF_HEADERS = 3  # The scale model's messages are tiny, so their headers weigh a lot.
 _MOST_QUANTIZED_MODELS = 2.5  # with the headers
@@ -113,8 +113,8 @@ class Row(NamedTuple):
         return self.bytes_per_step / (sleeping_net.PARAMETERS * (self.bits + _BITS_OF_SCALE) / 8)
 
     @property
-    def one_bit_models(self) -> float:
-        return self.bytes_per_step * self.interval / _ONE_BIT_MODEL_BYTES
+    def two_bit_models(self) -> float:
+        return self.bytes_per_step * self.interval / _TWO_BIT_MODEL_BYTES
 
 
 def _adamw(parameters: Any) -> torch.optim.Optimizer:
@@ -156,7 +156,7 @@ ARMS: dict[str, Callable[..., Any]] = {
     "gossip": _ours(
         "methods/gossip", set={"topology.name": "alternating_exp_ring"}, bucket_cap_mb=_BUCKET_MB
     ),
-    "auto": _ours("auto", bucket_cap_mb=_BUCKET_MB),
+    "auto": _ours("auto", local_steps=True, bucket_cap_mb=_BUCKET_MB),
     "auto process": _ours("auto", group="process"),
     "auto node": _ours("auto", group="node"),
 }
@@ -226,7 +226,7 @@ def _worth_of_all_reduce(processes: int) -> float:
 def _worth_of_bits(bits: int, cell: Cell) -> float:
     nodes = [node for node in range(cell.nodes) for _ in range(cell.processes)]
     job = dataclasses.replace(_free_job(len(nodes)), node=nodes)
-    model = ModelSize(sleeping_net.PARAMETERS, 4, _ONE_BIT_MODEL_BYTES / 1e6, on_gpu=False)
+    model = ModelSize(sleeping_net.PARAMETERS, 4, _TWO_BIT_MODEL_BYTES / 1e6, on_gpu=False)
     candidates = _engine.candidates_of_auto(job, model, LocalSteps(fragments=16))
     predictions = (candidate.predict(job) for candidate in candidates)
     return next(one.speedup * one.step_ms for one in predictions if one.bits == bits)
@@ -258,7 +258,7 @@ def _print_row(arm: str, rows: dict[str, Row], cell: Cell) -> None:
     speedup = rows["alone"].seconds / _time_to_loss(arm, row, cell)
     note = ""
     if row.makes_local_steps:
-        note = f"interval {row.interval}, {row.one_bit_models:.1f} one-bit models in each"
+        note = f"interval {row.interval}, {row.two_bit_models:.1f} two-bit models in each"
     elif row.bits:
         note = f"{row.bits} bits, {row.quantized_models:.2f} quantized models in each step"
     elif row.choice.get("precision"):
@@ -281,7 +281,7 @@ def _missed_goals(rows: dict[str, Row], cell: Cell) -> list[str]:
         peers = [peer for peer in PEERS if peer in rows]
         missed += [f"sooner than {p}" for p in peers if own >= _time_to_loss(p, rows[p], cell)]
     most_models = _MODELS_PER_PEER * (cell.nodes - 1) + _MODELS_OF_HEADERS
-    if auto.makes_local_steps and auto.one_bit_models > most_models:
+    if auto.makes_local_steps and auto.two_bit_models > most_models:
         missed.append("bytes")
     if auto.bits and auto.quantized_models > _MOST_QUANTIZED_MODELS:
         missed.append("bytes")

@@ -1,7 +1,7 @@
 """Trains the programs of fragile_programs.py with local steps, on two workers.
 
     PYTHON -m tests.peers.payoff.fragile_suite [--intervals 2 16] [--seeds 1 2 3]
-        [--methods methods/slow_link 'methods/slow_link,mixing.compressor.name=tiled_hadamard']
+        [--methods methods/slow_link 'methods/slow_link,mixing.compressor.name=one_bit']
 
 It prints test losses, with a star if all-reduce is ahead of one worker and the method is behind it.
 Runs that --results holds are not repeated, so name a new file after a change to Starling.

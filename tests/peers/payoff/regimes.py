@@ -5,13 +5,12 @@
         [--cells languages/2/2 long/4/32]
     PYTHON -m tests.peers.payoff.regimes --data=DATA --ordinary [linear_probe recommender]
 
-A cell is task/workers/interval, and its link affords one bit per weight in each interval. The
-method has all-reduce's best learning rate. Workers are processes on loopback, so a method that does
-not overlap its exchanges looks better than it is.
+A cell is task/workers/interval, and the method has all-reduce's best learning rate. Workers are
+processes on loopback, so a method that does not overlap its exchanges looks better than it is.
 
   kept      the share of all-reduce's gain in test loss over one worker, with its standard error
   speed-up  the steps that one worker needs for the same loss, over the steps taken
-  bytes     the traffic, over what the link affords; above 1.3 a result is unfair
+  bits      the bits that a worker sends to each other one, for a weight and an interval
 
 The one worker has all labs' data, and its own best rate for each length of run. A seed changes a
 cell by about 8 points, so judge by three seeds or by the mean. Runs that --results holds are not
@@ -103,7 +102,7 @@ def main() -> None:
         name: Baselines(args.baselines, name, task, args.seeds) for name, task in tasks.items()
     }
     for method in args.methods:
-        print(f"{method}\n{'cell':18}  alone all-r. method   kept  +- speed-up (all-r.) bytes")
+        print(f"{method}\n{'cell':18}  alone all-r. method   kept  +- speed-up (all-r.)  bits")
         kept = [measure(args, baselines[one.task], tasks[one.task], one, method) for one in cells]
         mean = fmean(max(score, _LEAST_COUNTED) for score in kept)
         print(f"kept: mean {mean:.0f}, worst {min(kept):.0f}")

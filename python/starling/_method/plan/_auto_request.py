@@ -138,7 +138,8 @@ def resolve(options: Options, workers: int) -> MethodRequest:
         return _resolve_named(given) if is_recipe else MethodRequest(method, given)
     asked = _resolve_auto(options.overrides)
     is_alone = workers == 1 and options.site is None and not begins_as_ddp(options)
-    if is_alone and asked.may_begin_exact:  # The recipe would only change the script's steps.
+    has_history = asked.recorded_choices is not None or asked.recorded_stages is not None
+    if is_alone and asked.may_begin_exact and not has_history:  # The recipe would only add noise.
         return MethodRequest(_stages.ALL_REDUCE, asked.overrides)
     return asked
 
