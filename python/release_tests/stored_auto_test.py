@@ -1,7 +1,7 @@
 """Runs that a release began under method="auto" resume and replay.
 
-Each archive has the script that the release ran. Under today's rule it ends at the release's bits,
-and after an earlier rule it begins with the stored state.
+Each archive has the script that the release ran. It begins with the stored state. With the
+release's compressor and rule, it also ends at the release's bits.
 """
 
 import dataclasses
@@ -9,6 +9,7 @@ import functools
 import pathlib
 import sys
 import unittest
+from unittest import mock
 
 import site_jobs  # It finds `workers`.
 import torch
@@ -25,6 +26,15 @@ SETTINGS = {
     "low_bandwidth": {},
     "own_optimizer": {"optimizer.name": "sgd", "optimizer.config.lr": 0.09},
 }
+
+
+def with_one_bit(script, name):
+    """Gives a case of sites what CHANGELOG.md says to pass for the release's compressor."""
+    case = script.CASES[name]
+    settings = {"mixing.compressor.name": "one_bit"}
+    if case.dtype is torch.bfloat16:
+        settings["mixing.memory"] = 1
+    return mock.patch.dict(script.CASES, {name: dataclasses.replace(case, settings=settings)})
 
 
 def upgraded(cases):
@@ -95,34 +105,38 @@ class OneJobTest(unittest.TestCase):
 
 
 class SitesTest(unittest.TestCase):
-    def test_they_resume_from_their_folders_store_and_checkpoints(self):
-        def resume(folder, script, name, site):
-            if not loaded_state.has_earlier_rule(folder):
-                return script.resume(folder, name, site, f"site{site}")
-            with loaded_state.checked():
+    def resumed(self, folder, script, name, context):
+        def resume(site):
+            with context():
                 return script.resume(folder, name, site, f"site{site}")
 
+        with site_jobs.sites(2) as sites:
+            put_back(folder / name / "disks", sites)
+            for site in 0, 1:
+                sites.start(
+                    str(site), script.processes_of_site(name), functools.partial(resume, site)
+                )
+            return sites.results("0") + sites.results("1")
+
+    def test_they_resume_from_their_folders_store_and_checkpoints(self):
         for folder, script in each("auto_labs"):
             for name, case in script.CASES.items():
-                with self.subTest(folder.name, case=name), site_jobs.sites(2) as sites:
-                    put_back(folder / name / "disks", sites)
-                    for site in 0, 1:
-                        job = functools.partial(resume, folder, script, name, site)
-                        sites.start(str(site), script.processes_of_site(name), job)
-                    found = sites.results("0") + sites.results("1")
-                    if loaded_state.has_earlier_rule(folder):
-                        assert_has_trained(found[0], case.saved_at, case)
-                    else:
+                with self.subTest(folder.name, case=name):
+                    found = self.resumed(folder, script, name, loaded_state.checked)
+                    assert_has_trained(found[0], case.saved_at, case)
+                    if not loaded_state.has_earlier_rule(folder):
+                        as_released = functools.partial(with_one_bit, script, name)
+                        found = self.resumed(folder, script, name, as_released)
                         assert_as_stored(found, torch.load(folder / name / "resumed.pt"), folder)
 
     def test_their_histories_replay(self):
         def replay(folder, script, name):
             wanted = torch.load(folder / name / f"replayed.{dist.get_rank()}.pt")
-            if loaded_state.has_earlier_rule(folder):
-                with loaded_state.replay_that_warns():
-                    self.assertEqual(script.replay(folder, name)["trained"], wanted["trained"])
-            else:
-                assert_as_stored(script.replay(folder, name), wanted, folder)
+            with loaded_state.replay_that_warns():
+                self.assertEqual(script.replay(folder, name)["trained"], wanted["trained"])
+            if not loaded_state.has_earlier_rule(folder):
+                with with_one_bit(script, name):
+                    assert_as_stored(script.replay(folder, name), wanted, folder)
 
         for folder, script in each("auto_labs"):
             for name in [name for name, case in script.CASES.items() if case.has_history]:

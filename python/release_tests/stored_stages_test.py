@@ -1,6 +1,7 @@
 """A script's checkpoints in each stage of method="auto", and under gossip, open whole."""
 
 import functools
+import itertools
 import os
 import sys
 import unittest
@@ -15,6 +16,7 @@ import workers
 
 sys.path.insert(0, str(Path(__file__).absolute().parents[2] / "tests/releases/stored"))
 
+import loaded_state
 from script_archives import assert_as_stored, assert_near, each
 
 SLOW_LINK = "methods/slow_link"
@@ -25,6 +27,38 @@ UPGRADES = {"of_recipe": {"optimizer.name": "accum_adam", "optimizer.config.lr":
 
 def is_ddp(case: Any) -> bool:
     return bool(case.recipes) and SLOW_LINK not in case.recipes
+
+
+def has_local_steps(case: Any) -> bool:
+    """Those go on with today's compressor, and so to other bits."""
+    return case.method == "auto" and not is_ddp(case)
+
+
+def assert_has_loaded(found: dict[str, Any], wanted: dict[str, Any], name: str) -> None:
+    """Loading computes next to nothing, so the weights, moments and outer state are equal."""
+    loaded, stored = found["at_checkpoint"], wanted["at_checkpoint"]
+    stored["method"] = [*map(loaded_state.without_residual, stored["method"])]
+    for own, saved in zip(loaded["moments"], stored["moments"], strict=True):
+        if own.pop("scaled_at", None) is not None:  # AccumAdamW shows them times a power of two.
+            for state, key in itertools.product((own, saved), ("exp_avg", "exp_avg_sq")):
+                state[key] = state[key].frexp().mantissa
+    torch.testing.assert_close({name: loaded}, {name: stored}, rtol=0, atol=0)
+
+
+def assert_has_trained(found: dict[str, Any], wanted: dict[str, Any]) -> None:
+    assert found["trained"] == wanted["trained"] and found["average"].isfinite().all()
+
+
+def assert_replays(cases: Any, folder: Path, name: str, stored: dict[str, Any]) -> None:
+    case = cases.by_name[name]
+    if has_local_steps(case):
+        with loaded_state.replay_that_warns():
+            assert_has_trained(cases.replay(folder, name), stored)
+        return
+    found = cases.replay(folder, name)
+    if "accum_adamw" in case.optimizers:
+        del found["at_checkpoint"]["moments"], stored["at_checkpoint"]["moments"]
+    assert_as_stored({name: comparable(found, case)}, {name: comparable(stored, case)}, folder)
 
 
 def comparable(end: dict[str, Any], case: Any) -> dict[str, Any]:
@@ -43,36 +77,30 @@ def check_cases(folder: Path, cases: Any) -> None:
     for name, case in cases.by_name.items():
         found = comparable(cases.resume(folder, name, **UPGRADES.get(name, {})), case)
         wanted = comparable(ends["resumed"][name], case)
-        # Loading computes nothing, so the weights, moments and outer state are equal anywhere.
-        loaded = ({name: one["at_checkpoint"]} for one in (found, wanted))
-        torch.testing.assert_close(*loaded, rtol=0, atol=0)
-        # After a resume DDP's first pass has other buckets, and so another order of its sums.
-        if not is_ddp(case):
-            assert_as_stored({name: found}, {name: wanted}, folder)
-        elif "BF16" not in case.recipes:
+        assert_has_loaded(found, wanted, name)
+        if has_local_steps(case) or "BF16" in case.recipes:
+            assert_has_trained(found, wanted)
+        elif is_ddp(case):  # After a resume its first pass has other buckets, and so other sums.
             assert_near({name: found}, {name: wanted})
         else:
-            assert found["trained"] == wanted["trained"] and found["average"].isfinite().all()
+            assert_as_stored({name: found}, {name: wanted}, folder)
     for name, stored in ends["replayed"].items():
-        case = cases.by_name[name]
-        found = comparable(cases.replay(folder, name), case)
-        assert_as_stored({name: found}, {name: comparable(stored, case)}, folder)
+        assert_replays(cases, folder, name, stored)
 
 
 def check_quantized_cases(folder: Path, cases: Any) -> None:
-    """A replay takes the compressor that has run, and a resume today's."""
+    """A replay of all-reduce takes the compressor that has run, and a resume today's."""
     ends = torch.load(folder / f"ends.{dist.get_rank()}.pt")
     for name, case in cases.by_name.items():
         found = cases.resume(folder, name)
         wanted = ends["resumed"][name]
-        loaded = ({name: one["at_checkpoint"]} for one in (found, wanted))
-        torch.testing.assert_close(*loaded, rtol=0, atol=0)
-        if QUANTIZED in (case.method, *case.recipes):
-            assert found["trained"] == wanted["trained"] and found["average"].isfinite().all()
+        assert_has_loaded(found, wanted, name)
+        if has_local_steps(case) or QUANTIZED in (case.method, *case.recipes):
+            assert_has_trained(found, wanted)
         else:
             assert_as_stored({name: found}, {name: wanted}, folder)
     for name, stored in ends["replayed"].items():
-        assert_as_stored({name: cases.replay(folder, name)}, {name: stored}, folder)
+        assert_replays(cases, folder, name, stored)
 
 
 class StoredStagesTest(unittest.TestCase):

@@ -45,6 +45,15 @@ def _assert_equal(found: torch.Tensor, stored: torch.Tensor, name: str) -> None:
     assert torch.equal(found, stored.to(found.dtype)), f"{name} is not what was stored"
 
 
+def without_residual(saved: Mapping[str, Any]) -> dict[str, Any]:
+    """Today's compressor has no error feedback, so what that held back counts as progress."""
+    start, residual = _OWN
+    entries = dict(saved)
+    if residual in entries:
+        entries[start] = entries[start] + entries.pop(residual)
+    return entries
+
+
 def _assert_has(stepper: Stepper, stored: _Stored, is_exact: bool) -> None:
     session = stepper.session
     if "engine" not in stored.record:  # Gathered shards have no state of the method.
@@ -54,6 +63,8 @@ def _assert_has(stepper: Stepper, stored: _Stored, is_exact: bool) -> None:
     entries: dict[str, Any] = stepper.entries()
     assert stepper.steps == int(saved["steps"]) > 0
     assert {"algorithm/anchor", *(_OWN if is_exact else ())} <= saved.keys()
+    if is_exact:
+        saved = without_residual(saved)
     for name in saved if is_exact else saved.keys() & _SHARED:
         _assert_equal(entries[name], saved[name], name)
     if not is_exact:
@@ -106,7 +117,7 @@ def checked(is_exact: bool = True) -> Iterator[None]:
 
 
 def has_earlier_rule(folder: Path) -> bool:
-    """Returns whether the release of this archive had another rule for method="auto"."""
+    """Returns whether the release of this archive had another rule, beside its compressor."""
     return folder.name.startswith(("49ad9885", "8211d3ee"))
 
 
