@@ -8,10 +8,12 @@ from unittest import mock
 import apis  # noqa: F401 (It finds `workers`.)
 import starling
 import torch
+from starling import _engine
 from starling._auto import _report, _review, _spans, _timing, _turn_costs, _window
 from starling._auto._choice import Job, LocalSteps, Measurement
 from starling._auto._worker_times import WorkerTimes
 from starling._base.gpu import _instants
+from starling._base.gpu._tile_codec import TileCodec
 from starling._comm import _waits
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._method.engine._schedule import AutoSchedule, Choice
@@ -99,25 +101,34 @@ def measured_jobs(optimizers, steps=8, **settings):
     return [call.args[0] for call in choose.call_args_list]
 
 
+def message_bytes(rows, columns):
+    """Returns those of a fragment."""
+    return TileCodec(2, _engine.FlatTensors([[rows, columns]])).message_bytes
+
+
 class MeasurementTest(unittest.TestCase):
-    def check(self, job, step_ms, compression_ms, chunks):
+    def check(self, job, step_ms, compression_ms, exchange_bytes):
         self.assertAlmostEqual(job.times.step_ms[0], step_ms)
         self.assertAlmostEqual(job.recipe.compression_ms + job.recipe.turn_ms, compression_ms)
         self.assertAlmostEqual(job.times.latency_ms, ROUND_TRIP_MS)
         self.assertAlmostEqual(job.times.ms_per_mb, MS_PER_MB, places=3)
-        self.assertEqual(job.recipe.exchange_mb, (2 * 256 * 64 / 8 + 8 * chunks) / 1e6)
+        self.assertEqual(job.recipe.exchange_mb, exchange_bytes / 1e6)
 
     @on(2)
     def test_each_cost_is_booked_as_what_it_is(self):
         (job,) = measured_jobs(optimizers=1)
-        self.check(job, PASSES_MS + UPDATE_MS, ENCODING_MS + DECODING_MS, chunks=16)
+        exchange_bytes = 8 * (message_bytes(8, 256) + message_bytes(32, 64))
+        self.check(job, PASSES_MS + UPDATE_MS, ENCODING_MS + DECODING_MS, exchange_bytes)
 
     @on(2)
     def test_the_optimizers_of_a_model_count_together(self):
         jobs = measured_jobs(optimizers=2)
         self.assertEqual(len(jobs), 2)
+        exchange_bytes = 16 * (message_bytes(4, 256) + message_bytes(16, 64))
         for job in jobs:
-            self.check(job, PASSES_MS + 2 * UPDATE_MS, 2 * (ENCODING_MS + DECODING_MS), chunks=32)
+            self.check(
+                job, PASSES_MS + 2 * UPDATE_MS, 2 * (ENCODING_MS + DECODING_MS), exchange_bytes
+            )
 
     @on(2)
     def test_a_turn_in_every_step_counts_neither_the_update_nor_the_correction_twice(self):

@@ -334,8 +334,7 @@ class Trainer(transformers.Trainer):
 
     def _start(self, run: Optimizer | DataParallel) -> None:
         """Trains with `run` in one job."""
-        TrainingHandle(run).refuse_timed_intervals()
-        TrainingHandle(run).allow_local_steps()
+        TrainingHandle(run).use_loop_of_framework()
         self.starling = run
         self._averages_tokens |= self.args.average_tokens_across_devices
         if not TrainingHandle(run).facts.workers_are_equal:

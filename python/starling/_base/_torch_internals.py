@@ -202,6 +202,11 @@ def uncompiled(name: str) -> str:
     return name.replace("_orig_mod.", "")
 
 
+def is_from_pretrained(weight: torch.Tensor) -> bool:
+    """Whether from_pretrained() of Transformers has read it from a file."""
+    return hasattr(weight, "_is_hf_initialized")
+
+
 def without_wrappers(name: str) -> str:
     """Returns a tensor's name without DDP, activation checkpointing and torch.compile."""
     return _WRAPPER_PREFIXES.sub("", name)

@@ -78,8 +78,7 @@ class MethodStrategy(pl.strategies.ParallelStrategy):
                 self._checkpoint_choice = CheckpointChoice(trainer)
 
     def _attach(self, trainer: "Trainer", model: DataParallel) -> None:
-        TrainingHandle(model).refuse_timed_intervals()
-        TrainingHandle(model).allow_local_steps()
+        TrainingHandle(model).use_loop_of_framework()
         unscale_before_clipping(self.precision_plugin)
         self.starling = model
         self._moving_averages = MovingAverages(trainer, model, is_site=self._site is not None)

@@ -60,8 +60,9 @@ class TrainingHandle:
         timetable = first and first.stepper.timetable
         return timetable.trained_before(self.step) if timetable else self.step
 
-    def refuse_timed_intervals(self) -> None:
-        """Is called for a framework whose own loop goes through every step."""
+    def use_loop_of_framework(self) -> None:
+        """Says that a framework goes through every step, and saves and evaluates the average."""
+        self._trainings.allow_local_steps()
         if self.facts.sync_seconds is not None:
             raise ConfigError(
                 "train.sync_seconds does not work with the Trainer or Lightning, because a slow "
@@ -157,10 +158,6 @@ class TrainingHandle:
     def start_at(self, steps: int) -> None:
         """Starts the method from a checkpoint that holds nothing of it."""
         self._trainings.start_for_steps().start_at(steps)
-
-    def allow_local_steps(self) -> None:
-        """Says that the framework saves and evaluates the workers' average."""
-        self._trainings.allow_local_steps()
 
     def end_with_average(self) -> None:
         """Follows the run's last update, as in steps(). All processes call it."""

@@ -71,7 +71,7 @@ class Stages:
             self._recorded = [Stage(0, Method.QUANTIZED, bits=base.facts.compressor_bits)]
         self.is_replayed = self._recorded is not None
         self._keeps_looking = asked.adapts and not self.is_on_one_machine
-        self.allows_local_steps = base.options.local_steps
+        self._allows_local_steps = base.options.local_steps
         self._run_steps = 0
         self._has_zero_across_nodes = False
         self._may_quantize = True
@@ -162,7 +162,7 @@ class Stages:
         other.close()
         self.wrappers += other.wrappers
         self._may_quantize &= other._may_quantize
-        self.allows_local_steps |= other.allows_local_steps
+        self._allows_local_steps |= other._allows_local_steps
         self._set_hooks()
 
     def remove(self, replicas: Replicas) -> None:
@@ -253,6 +253,9 @@ class Stages:
         if self.is_measuring:
             self._meter.time_exchange_of_optimizer(has_begun)
 
+    def allow_local_steps(self) -> None:
+        self._allows_local_steps = True
+
     def set_run_steps(self, steps: int) -> None:
         self._run_steps = steps
 
@@ -267,7 +270,7 @@ class Stages:
         if self._takes_too_long(_FIRST_BITS):
             if obstacle := find_obstacle():
                 self._report.tell_obstacle(obstacle)
-            elif self.allows_local_steps:
+            elif self._allows_local_steps:
                 self._report.tell_slow_link(_LONGEST_ALL_REDUCE_SECONDS)
                 self._begin(Stage(step, Method.NODES))
                 return
@@ -379,7 +382,7 @@ class Stages:
             may_merge_buckets=not any(map(self._keeps_buckets, self.wrappers)),
             may_quantize=self._may_quantize,
             run_steps=self._run_steps,
-            allows_local_steps=self.allows_local_steps,
+            allows_local_steps=self._allows_local_steps,
             is_in_join=any(replicas.is_in_join for replicas, _ in self.wrappers),
         )
 

@@ -587,7 +587,7 @@ class Trainings:
     def allow_local_steps(self) -> None:
         """Says that the loop saves and evaluates the workers' average."""
         if self.stages is not None:
-            self.stages.allows_local_steps = True
+            self.stages.allow_local_steps()
 
     def forbid_idle_steps(self) -> None:
         self.may_idle = False

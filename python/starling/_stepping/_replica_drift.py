@@ -119,7 +119,8 @@ class ReplicaDriftCheck:
 
     def _check_rates(self) -> None:
         options = self._session.options
-        if options.names_workers and options.group is None:  # They are meant to differ.
+        is_each_on_its_own = options.names_workers and options.group is None
+        if is_each_on_its_own or self._session.mixes_sgd_with_others:  # They are meant to differ.
             self._warn_of_rates(None)
         elif difference := self._compare_rates():
             with self._session.abort_on_error():

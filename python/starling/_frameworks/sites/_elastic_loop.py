@@ -46,7 +46,7 @@ class ElasticLoop:
         self._average_step = -1
         self._is_inside_averaged = False
         self._handle = site.handle
-        self._handle.refuse_timed_intervals()
+        self._handle.use_loop_of_framework()
         site.require_equal(Term.SCHEDULE, (total, schedule))
         if self._handle.facts.tunes_interval:
             site.require_common_dataset()

@@ -9,7 +9,7 @@ from typing import Any
 
 import torch
 
-from starling._base._torch_internals import without_wrappers
+from starling._base._torch_internals import is_from_pretrained, without_wrappers
 from starling._comm._terms import Part, Property
 from starling._model._bytes import digest_of, read_bytes
 from starling._model._parameters import Parameters, is_sharded
@@ -107,13 +107,13 @@ def of_initial_weights(parameters: Parameters) -> Property:
 def pretrained_weights(model: torch.nn.Module) -> frozenset[str]:
     """Leaves out those that from_pretrained() draws anew each time, such as RoBERTa's pooler."""
     weights = dict(model.named_parameters())
-    loaded = [name for name, weight in weights.items() if hasattr(weight, "_is_hf_initialized")]
+    loaded = [name for name, weight in weights.items() if is_from_pretrained(weight)]
     return frozenset(map(without_wrappers, loaded or weights))
 
 
 def _is_mostly_frozen(parameters: Parameters) -> bool:
-    frozen, trained = parameters.frozen(), parameters.of_worker
-    return sum(one.numel() for one in frozen) > sum(one.numel() for one in trained)
+    frozen = sum(one.numel() for one in parameters.frozen())
+    return frozen > sum(one.numel() for one in parameters.of_worker)
 
 
 def of_frozen(parameters: Parameters, unsaved: Collection[str] | None) -> list[Property]:
