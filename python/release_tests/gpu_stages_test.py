@@ -170,7 +170,7 @@ class ChangeTest(unittest.TestCase):
         pretend_waits(99)
         pretend(exchange_steps=1)
         for width in 40, 1500:  # The temporaries come from either of torch's pools.
-            loop = started("DataParallel", wide_net(width=width))
+            loop = started("DataParallel", wide_net(width=width), local_steps=True)
             train(*loop[:2], range(20), saves_at_times)
             self.assertEqual(recipes_of(loop)[-1], "methods/slow_link")
             self.assertEqual(count_models(loop.model), 2)
@@ -184,7 +184,7 @@ class ChangeTest(unittest.TestCase):
         pretend(exchange_steps=1)
         for is_full in False, dist.get_rank() == 3:
             with mock.patch.object(_stages, "has_room_on_gpu", return_value=not is_full):
-                loop = started("DataParallel")
+                loop = started("DataParallel", local_steps=True)
                 train(*loop[:2], range(STEPS), lambda _: torch.cuda.synchronize())
             self.assertEqual(recipes_of(loop)[-1], "methods/slow_link")
         self.assertTrue(loop.api.history["choice"][-1]["offload"])

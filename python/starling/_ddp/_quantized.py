@@ -6,7 +6,7 @@ from typing import NamedTuple, Protocol
 import torch
 
 from starling import _engine
-from starling._base.gpu import _device, _kernels
+from starling._base.gpu import _device, _kernels, _tile_codec
 from starling._ddp._accumulation import PreviousMeans
 from starling._ddp._buckets import Bucket
 
@@ -79,6 +79,8 @@ class QuantizedAllReduce:
         self._is_on_gpu = _device.is_gpu(device)
         if self._is_on_gpu:
             _device.use(device, deterministic=False)
+        if codec.name == _kernels.COMPRESSOR:
+            _tile_codec.require_kernels(device)
         self._codec = _engine.BlockCodec(codec.name, codec.bits, self._is_on_gpu)
         self._engine = _engine.TwoStageAllReduce(self._codec, transport, node_of_rank, rank, seed)
         nodes = len(set(node_of_rank))
