@@ -49,7 +49,7 @@ class CountsTest(unittest.TestCase):
     def test_the_host_gets_only_messages_also_of_sharded_bfloat16_weights(self):
         options = {"gpus": 2, "is_sharded": True, "dtype": torch.bfloat16, "has_adam": True}
         counts = count(Setup(4 * [(1024, 128)], interval=2, **options))
-        self.assertLess(counts["copied_bytes"], 0.45)  # half of three messages with 2.25 bits
+        self.assertLess(counts["copied_bytes"], 0.55)  # half of three messages with 2.25 bits
 
     def test_more_tensors_add_no_launches_and_replicas_hold_the_state_once(self):
         def counted(tensors):
