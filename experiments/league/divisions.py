@@ -284,8 +284,8 @@ def iid(task: Task) -> tuple[Row, ...]:
         plain_gossip("one_peer_ring", "dsgd_ac", "one-peer ring"),
         Row("dsgd_ac", price="one-peer ring", knobs=(ORDER,), twins=("gossip.one_peer_ring",)),
         Row("ist", "", h, (), every),
-        Row("low_bandwidth", price="H 2, 1 bit"),
-        Row("slow_link", price="H 2, 1 bit"),
+        Row("low_bandwidth", price="H 2, 2 bits"),
+        Row("slow_link", price="H 2, 2 bits"),
         *compressed(task),
     )
 
