@@ -117,14 +117,14 @@ class MeasurementTest(unittest.TestCase):
     @on(2)
     def test_each_cost_is_booked_as_what_it_is(self):
         (job,) = measured_jobs(optimizers=1)
-        exchange_bytes = 8 * (message_bytes(8, 256) + message_bytes(32, 64))
+        exchange_bytes = 4 * message_bytes(16, 256) + 8 * message_bytes(32, 64)
         self.check(job, PASSES_MS + UPDATE_MS, ENCODING_MS + DECODING_MS, exchange_bytes)
 
     @on(2)
     def test_the_optimizers_of_a_model_count_together(self):
         jobs = measured_jobs(optimizers=2)
         self.assertEqual(len(jobs), 2)
-        exchange_bytes = 16 * (message_bytes(4, 256) + message_bytes(16, 64))
+        exchange_bytes = 4 * message_bytes(16, 256) + 16 * message_bytes(16, 64)
         for job in jobs:
             self.check(
                 job, PASSES_MS + 2 * UPDATE_MS, 2 * (ENCODING_MS + DECODING_MS), exchange_bytes

@@ -28,8 +28,9 @@ int64_t PartAt(const Range& span, int64_t offset, int count) {
                                             : (offset - span.offset) * count / span.count;
 }
 
-// Splits tensors so that all rows of a piece begin in the same of `count` equal parts.
-Layout SplitTensors(const Layout& whole, int count) {
+// Splits tensors so that all rows of a piece begin in the same of `count` equal parts. A piece
+// takes further rows until it has `least_rows`, and takes the rest if that would have fewer.
+Layout SplitTensors(const Layout& whole, int count, int64_t least_rows) {
   Layout layout = whole;
   layout.tensors.clear();
   for (const TensorInfo& tensor : whole.tensors) {
@@ -44,7 +45,8 @@ Layout SplitTensors(const Layout& whole, int count) {
       piece.offset += row * columns;
       const int64_t part = PartAt(span, piece.offset, count);
       const int64_t part_end = span.offset + ((part + 1) * span.count + count - 1) / count;
-      piece.shape[0] = std::min(rows - row, (part_end - piece.offset + columns - 1) / columns);
+      const int64_t taken = std::max(least_rows, (part_end - piece.offset + columns - 1) / columns);
+      piece.shape[0] = rows - row - taken < least_rows ? rows - row : taken;
       piece.count = piece.shape[0] * columns;
       row += piece.shape[0];
       layout.tensors.push_back(std::move(piece));
@@ -78,8 +80,10 @@ Fragments CutBetweenTensors(const Layout& whole, const Layout& layout, int count
 
 }  // namespace
 
-Fragments CutIntoFragments(const Layout& layout, int count, bool split_tensors) {
-  return CutBetweenTensors(layout, split_tensors ? SplitTensors(layout, count) : layout, count);
+Fragments CutIntoFragments(const Layout& layout, int count, bool split_tensors,
+                           int64_t least_rows) {
+  return CutBetweenTensors(layout, split_tensors ? SplitTensors(layout, count, least_rows) : layout,
+                           count);
 }
 
 int64_t CutBucketsIntoPieces(int64_t most, bool whole_tensors, Fragments* fragments) {

@@ -24,9 +24,11 @@ struct Fragments {
 
 // Cuts a layout into `count` fragments of about the same size. Which tensors one has does not
 // depend on the layout's buckets. With `split_tensors` a fragment may end between two rows of a
-// tensor. Otherwise tensors stay whole, so a fragment may be empty if one is very large. A tensor
-// that pipeline stages share is cut by itself, and so alike in all of them.
-Fragments CutIntoFragments(const Layout& layout, int count, bool split_tensors);
+// tensor, if that leaves `least_rows` on either side. Otherwise tensors stay whole, so a fragment
+// may be empty if one is very large. A tensor that pipeline stages share is cut by itself, and so
+// alike in all of them.
+Fragments CutIntoFragments(const Layout& layout, int count, bool split_tensors,
+                           int64_t least_rows = 1);
 
 // Cuts the buckets into pieces of at most `most` elements, or with `whole_tensors` of one tensor if
 // that is larger. Returns the size of the largest.

@@ -290,6 +290,8 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
     setting.has_mostly_embeddings = has_mostly_embeddings_;
     const Compressor* const compressor = worker().mixing.compressor;
     setting.has_stretched_messages = compressor != nullptr && compressor->stretches();
+    setting.has_unbiased_messages =
+        compressor != nullptr && compressor->residual() == Compressor::Residual::kNone;
     setting.rate_halvings = rate_halvings_;
     return setting;
   }

@@ -35,6 +35,8 @@ OverlapFactors WithScaledProgress(const OverlappedDilocoConfig& config,
     return factors;
   };
   if (config.has_progress_scale()) return with_scale(config.progress_scale());
+  // Averaging does not shorten SGD's steps, and these messages lose none of their length.
+  if (setting.inner_is_sgd && setting.has_unbiased_messages) return with_scale(1);
   const double exponent = std::min(setting.inner_is_sgd ? 0.25 : 0.5, 1 / setting.interval);
   const OverlapFactors factors = with_scale(std::pow(setting.workers, exponent));
   return setting.weights_are_edited && !IsStableUnderEdits(factors) ? with_scale(1) : factors;

@@ -18,7 +18,8 @@ struct OverlapSetting {
   bool has_16_bit_weights = false;
   bool has_mostly_embeddings = false;
   bool has_stretched_messages = false;
-  int64_t rate_halvings = 0;  // of SGD, after instability (stability_watch.h)
+  bool has_unbiased_messages = false;  // compressed, and without error feedback
+  int64_t rate_halvings = 0;           // of SGD, after instability (stability_watch.h)
 };
 
 // The factors of an exchange, and that on the learning rate until the next one.

@@ -13,6 +13,7 @@
 #include "core/status.h"
 #include "core/test_sample.h"
 #include "gtest/gtest.h"
+#include "optim/algorithms/diloco/fragments.h"
 #include "optim/algorithms/diloco/overlapped_factors.h"
 #include "optim/engine.h"
 #include "optim/stream_control.h"
@@ -94,6 +95,40 @@ TEST(SlowLink, NeverLowersAnAdaptiveRateFor16BitWeights) {
   setting.has_16_bit_weights = true;
   EXPECT_EQ(FactorsFor(config, setting).lr_scale, 1);
   EXPECT_LT(FactorsFor(config, setting).momentum, for_float32.momentum);
+}
+
+TEST(OverlapFactors, ScaleTheProgressOfSgdOnlyIfMessagesMayLoseSomeOfIt) {
+  OverlapSetting setting{/*workers=*/16, /*interval=*/2};
+  setting.inner_is_sgd = true;
+  EXPECT_EQ(FactorsFor({}, setting).progress_scale, 2);
+  setting.has_unbiased_messages = true;
+  EXPECT_EQ(FactorsFor({}, setting).progress_scale, 1);
+  setting.inner_is_sgd = false;
+  EXPECT_EQ(FactorsFor({}, setting).progress_scale, 4);
+}
+
+TEST(Fragments, CoverAllRowsWithPiecesOfTheLeastHeight) {
+  Random random(1);
+  for (int trial = 0; trial < 100; ++trial) {
+    std::vector<TensorInfo> tensors(3);
+    for (TensorInfo& tensor : tensors) {
+      tensor.name = absl::StrCat(&tensor - tensors.data());
+      tensor.shape = {static_cast<int64_t>(1 + random.Below(200)),
+                      static_cast<int64_t>(1 + random.Below(200))};
+    }
+    const Layout whole = MakeLayout(tensors, /*bucket_bytes=*/1 << 20, /*element_bytes=*/4);
+    const Fragments cut = CutIntoFragments(whole, 16, /*split_tensors=*/true, /*least_rows=*/16);
+    for (const TensorInfo& tensor : whole.tensors) {
+      int64_t next = tensor.offset;
+      for (const TensorInfo& piece : cut.layout.tensors) {
+        if (piece.name != tensor.name) continue;
+        EXPECT_EQ(piece.offset, next);
+        EXPECT_GE(piece.shape[0], std::min<int64_t>(16, tensor.shape[0]));
+        next += piece.count;
+      }
+      EXPECT_EQ(next, tensor.offset + tensor.count);
+    }
+  }
 }
 
 // What a script does to its weights after each step.

@@ -13,6 +13,8 @@ constexpr int64_t kSmallestPiece = 1 << 18;  // elements, unless a fragment or a
 
 // Each message has scales beside its values, so a tiny model leaves some fragments empty.
 constexpr int64_t kSmallestCompressedFragment = 1 << 10;
+// Each piece of a matrix sends a byte per column: half a bit per entry with this many rows.
+constexpr int64_t kLeastRowsOfTile = 16;
 
 Fragments FragmentsOf(const Worker& worker, int count) {
   Layout layout = *worker.layout;
@@ -29,7 +31,10 @@ Fragments FragmentsOf(const Worker& worker, int count) {
   const bool compresses = worker.mixing.compressor != nullptr;
   const int64_t most = compresses ? size / kSmallestCompressedFragment : count;
   const auto filled = static_cast<int>(std::clamp<int64_t>(most, 1, count));
-  Fragments cut = CutIntoFragments(layout, filled, /*split_tensors=*/true);
+  const bool has_tiles =
+      compresses && worker.mixing.compressor->residual() == Compressor::Residual::kNone;
+  Fragments cut =
+      CutIntoFragments(layout, filled, /*split_tensors=*/true, has_tiles ? kLeastRowsOfTile : 1);
   std::vector<Fragment> spread(count);
   for (int i = 0; i < filled; ++i) spread[(i + 1) * count / filled - 1] = std::move(cut.parts[i]);
   cut.parts = std::move(spread);
