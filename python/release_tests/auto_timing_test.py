@@ -112,7 +112,7 @@ class MeasurementTest(unittest.TestCase):
         self.assertAlmostEqual(job.recipe.compression_ms + job.recipe.turn_ms, compression_ms)
         self.assertAlmostEqual(job.times.latency_ms, ROUND_TRIP_MS)
         self.assertAlmostEqual(job.times.ms_per_mb, MS_PER_MB, places=3)
-        self.assertEqual(job.recipe.exchange_mb, exchange_bytes / 1e6)
+        self.assertEqual(round(job.recipe.exchange_mb * 1e6), exchange_bytes)
 
     @on(2)
     def test_each_cost_is_booked_as_what_it_is(self):
