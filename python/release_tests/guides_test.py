@@ -110,7 +110,7 @@ class GuidesTest(unittest.TestCase):
         if "network namespace" in job.stderr or "no program" in job.stderr:
             self.skipTest(job.stderr)
         self.assertEqual(job.returncode, 0, job.stderr)
-        self.assertIn("gradients travel in", job.stderr)
+        self.assertIn("auto leaves all-reduce", job.stderr)
         loss, megabytes, _ = numbers(job.stdout)[-3:]
         self.assertLess(loss, 5)
         self.assertLess(megabytes, 8)  # All-reduce sends 17.6.
