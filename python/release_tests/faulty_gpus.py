@@ -110,11 +110,11 @@ class SumsAreOneUnitOff(Defect):
     on_add = ProductsRoundTowardsZero.on_mul
 
 
-class SelectionsAreSwapped(Defect):
-    """torch.where takes the wrong one of two float64 tensors."""
+class Float64SumsAreTooLarge(Defect):
+    """torch.add's float64 result is a thousandth too large."""
 
-    def on_where(self, where: _Function, condition: Tensor, first: Any, second: Any) -> Any:
-        are_tensors = torch.is_tensor(first) and torch.is_tensor(second)
-        if are_tensors and first.is_cuda and first.dtype == torch.float64:
-            return where(condition, second, first)
-        return where(condition, first, second)
+    def on_add(self, add: _Function, *arguments: Any, **options: Any) -> Any:
+        total = add(*arguments, **options)
+        if total.is_cuda and total.dtype == torch.float64 and not total.requires_grad:
+            total.mul_(1.001)
+        return total

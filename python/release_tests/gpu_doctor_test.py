@@ -166,7 +166,7 @@ class FaultyGpuTest(unittest.TestCase):
 
     @on(2)
     def test_gpus_that_agree_on_a_wrong_result_after_the_change(self):
-        with faulty_gpus.SelectionsAreSwapped():
+        with faulty_gpus.Float64SumsAreTooLarge():
             (verdict,) = verdicts("change_from_all_reduce")
         self.assertRegex(verdict, "^failed: DDP's bits, then .* from the host")
 

@@ -53,7 +53,7 @@ class CountsTest(unittest.TestCase):
 
     def test_more_tensors_add_no_launches_and_replicas_hold_the_state_once(self):
         def counted(tensors):
-            shapes = tensors * [(48 // tensors, 301)]
+            shapes = tensors * [(768 // tensors, 61)]
             options = {"offload": False, "has_adam": True, "first_step": 8}
             return count(Setup(shapes, "methods/slow_link", 1, gpus=2, **options))
 

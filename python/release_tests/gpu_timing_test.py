@@ -19,14 +19,16 @@ from torch import nn
 from workers import on, run
 
 STEP = 0.1  # seconds
-ROWS = 64
+ROWS = 1024
+COLUMNS = 128
+MESSAGE_BITS = 2.3  # for each weight, with the scales
 
 
 class Weights(nn.Module):
     def __init__(self):
         super().__init__()
         torch.manual_seed(0)
-        self.weights = nn.Parameter(torch.rand(ROWS, 2048).cuda())
+        self.weights = nn.Parameter(torch.rand(ROWS, COLUMNS).cuda())
 
     def forward(self):
         return self.weights.square().sum() * (1 + dist.get_rank())
@@ -43,8 +45,8 @@ class Job:
         self.messages = io.StringIO()
 
     def set_exchange(self, steps):
-        """Sets the time of one model in one bit per weight."""
-        gpus.set_link(ROWS * 2048 / 8 / (steps * STEP))
+        """Sets the time of one compressed model."""
+        gpus.set_link(ROWS * COLUMNS * MESSAGE_BITS / 8 / (steps * STEP))
 
     def train(self, steps, before_update=lambda step: None, after_update=lambda step: None):
         """Returns the mean time of a step over STEP."""
@@ -149,7 +151,7 @@ class SynchronizingScriptTest(unittest.TestCase):
 class ExactStageTest(unittest.TestCase):
     def job_on_two_nodes(self, all_reduce_steps):
         os.environ.update(LOCAL_RANK="0", LOCAL_WORLD_SIZE="1", GROUP_RANK=str(dist.get_rank()))
-        return Job(all_reduce_steps / 32)
+        return Job(all_reduce_steps * MESSAGE_BITS / 32, local_steps=True)
 
     @on(2)
     def test_it_stays_with_all_reduce_on_a_fast_link(self):
