@@ -104,8 +104,6 @@ driver_test(name = "input_test", mpirun = True)
 
 driver_test(name = "limits_test")
 
-driver_test(name = "measure_torch_test", data = ["//cluster/tools:measure_torch.py"])
-
 driver_test(name = "measuring_test", deps = [":safetensors"])
 
 driver_test(name = "mistakes_test", size = "small")

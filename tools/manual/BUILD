@@ -5,7 +5,6 @@ py_library(
         "fields.py",
         "pages.py",
         "python_api.py",
-        "redirects.py",
         "reference.py",
     ],
     visibility = ["//tests:__pkg__"],

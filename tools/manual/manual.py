@@ -19,7 +19,7 @@ import tempfile
 from pathlib import Path
 
 from tools import debian_python
-from tools.manual import check, pages, redirects
+from tools.manual import check, pages
 from tools.manual.pages import ManualError
 
 HERE = Path(__file__).resolve().parent  # in the source tree, also under Bazel
@@ -82,8 +82,6 @@ def build(root: Path, out: Path) -> int:
         )
     if mkdocs.returncode:
         raise ManualError("MkDocs failed:\n" + mkdocs.stderr + mkdocs.stdout)
-    for path, text in redirects.files(root).items():
-        (out / path).write_text(text, encoding="utf-8")
     if problems := check.problems(out):
         raise ManualError("\n".join(problems))
     search_only(out, {path for path in files if (root / path).exists()})

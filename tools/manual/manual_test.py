@@ -7,7 +7,7 @@ import threading
 import unittest
 from pathlib import Path
 
-from tools.manual import check, manual, pages, redirects, reference, write_reference
+from tools.manual import check, manual, pages, reference, write_reference
 from tools.manual.pages import ManualError
 
 try:
@@ -26,7 +26,6 @@ TREE = {
     "docs/cli.md": "# Flags\n\n" + reference.MARK,
     "docs/fields.md": "# Fields\n\n" + reference.MARK,
     "docs/python_reference.md": "# Python\n\n" + reference.MARK,
-    "docs/redirects.txt": "# Moved.\nold.md guide.md\nold.md#options cli.md#flags\n",
     "python/starling/__init__.pyi": "",
     "docs/guide.md": "# Guide\n\n[A recipe](../optim/a.textproto) and `f[i](x)`.\n\n    g[i](x)\n\n"
     "## Recovery\n\nIt needs a quorum.\n\n| name | MB |\n|---|---|\n"
@@ -117,25 +116,6 @@ class PagesTest(TreeTest):
             ],
         )
 
-    def test_a_redirect_to_a_missing_heading_is_found(self):
-        self.write("out/docs/old.html", redirects.files(self.root)["docs/old.html"])
-        self.write("out/docs/guide.html", "")
-        self.write("out/docs/cli.html", "")
-        self.assertEqual(
-            check.problems(self.root / "out"),
-            ["docs/old.html links to cli.html#flags, but there is no such heading"],
-        )
-
-    def test_wrong_redirects_are_refused(self):
-        for line, message in (
-            ("old.md", "expected an old address and a new one"),
-            ("guide.md cli.md", "docs/guide.md still exists"),
-            ("old.md#a cli.md", "the line for the whole of old.md must come"),
-        ):
-            self.write("docs/redirects.txt", line)
-            with self.assertRaisesRegex(ManualError, "^docs/redirects.txt:1: " + message):
-                redirects.files(self.root)
-
     def test_a_folder_of_the_user_is_not_emptied(self):
         with self.assertRaisesRegex(ManualError, "is not a site of this command"):
             manual.build(self.root, self.root / "optim")
@@ -208,7 +188,7 @@ class SiteTest(TreeTest):
     @unittest.skipUnless(
         webdriver and shutil.which("chromedriver"), "needs chromium-driver and python3-selenium"
     )
-    def test_redirects_search_and_sorting_work_in_a_browser(self):
+    def test_search_and_sorting_work_in_a_browser(self):
         self.rewrite()
         manual.build(self.root, self.root / "site")
         server = self.enterContext(manual.server(self.root / "site", 0))
@@ -228,13 +208,6 @@ class SiteTest(TreeTest):
         service = webdriver.chrome.service.Service(shutil.which("chromedriver"))
         browser = self.enterContext(webdriver.Chrome(service=service, options=options))
         docs = f"http://127.0.0.1:{server.server_port}/docs/"
-        for old, new in (
-            ("old.html", "guide.html"),
-            ("old.html#recovery", "guide.html#recovery"),
-            ("old.html#options", "cli.html#flags"),
-        ):
-            browser.get(docs + old)
-            WebDriverWait(browser, 60).until(lambda _, new=new: browser.current_url == docs + new)
         browser.get(docs + "guide.html")
 
         for order in ("cadb", "dacb"):

@@ -1,1 +1,0 @@
-exports_files(["measure_torch.py"])
