@@ -29,6 +29,11 @@ def torchrun(script, processes=2):
     return forked_job.run(processes, "train.py")
 
 
+def on_pretended_link(script):
+    """Fixes the times by which auto chooses its interval, and so the bytes that it sends."""
+    return f"import fake_times\nfake_times.pretend(exchange_steps=3)\n{script}"
+
+
 def numbers(text):
     return [float(number) for number in re.findall(r"\d+(?:\.\d+)?", text)]
 
@@ -85,6 +90,8 @@ class GuidesTest(unittest.TestCase):
     def test_the_scripts_of_the_quickstart(self):
         starling("examples", ".")
         ((_, processes, *script),) = commands("quickstart.md", "torchrun ")
+        file = pathlib.Path(script[0])
+        file.write_text(on_pretended_link(file.read_text()))
         exact, local = (
             numbers(forked_job.run(int(processes[-1]), *script, "--steps=32", *flags))[-2:]
             for flags in ([], ["--group=process"])
@@ -154,7 +161,7 @@ class GuidesTest(unittest.TestCase):
         self.assertEqual(numbers(torchrun(script)), ddp)
 
         script = patched(script, local_steps)
-        results = [numbers(torchrun(script))]
+        results = [numbers(torchrun(on_pretended_link(script)))]
         for baseline in fenced("ddp_to_diloco.md", "python")[0].splitlines():
             diff = f"-{local_steps.splitlines()[-1][1:]}\n+{baseline}"
             results.append(numbers(torchrun(patched(script, diff))))
