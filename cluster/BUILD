@@ -109,6 +109,23 @@ starling_library(
     deps = [":interval_choice", ":job_measurement", ":step_speedup"],
 )
 
+starling_library(
+    name = "wait_window",
+    batched = False,
+)
+
+starling_library(
+    name = "auto_controller",
+    batched = False,
+    deps = [":interval_choice", ":job_measurement", ":method_choice", ":wait_window"],
+)
+
+starling_test(
+    name = "auto_controller_test",
+    tags = ["own_program"],
+    deps = [":auto_controller"],
+)
+
 starling_test(
     name = "method_choice_test",
     tags = ["own_program"],

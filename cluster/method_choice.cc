@@ -204,7 +204,7 @@ MethodCandidate LocalStepsCandidate(std::string method, LocalSteps recipe) {
 }
 
 std::vector<MethodCandidate> CandidatesOfAuto(const JobMeasurement& job, const ModelSize& model,
-                                              LocalSteps recipe) {
+                                              std::optional<LocalSteps> recipe) {
   constexpr double kBfloat16Bytes = 2;
   std::vector<MethodCandidate> candidates = {AllReduceCandidate(kExactMethod, 1, 0)};
   if (CountNodes(job) < 2) return candidates;
@@ -217,10 +217,11 @@ std::vector<MethodCandidate> CandidatesOfAuto(const JobMeasurement& job, const M
     if (bits == 2 && CountNodes(job) > kMostNodesAtTwoBits) continue;
     candidates.push_back(QuantizedCandidate(bits, model));
   }
-  recipe.exchange_mb = (CountNodes(job) - 1) * model.message_mb;
-  recipe.compression_ms = EstimatedCompressionMs(job, model, recipe.fragments);
-  recipe.turn_ms = kMsPerTurn;
-  candidates.push_back(LocalStepsCandidate(kRecipeMethod, recipe));
+  if (!recipe) return candidates;
+  recipe->exchange_mb = (CountNodes(job) - 1) * model.message_mb;
+  recipe->compression_ms = EstimatedCompressionMs(job, model, recipe->fragments);
+  recipe->turn_ms = kMsPerTurn;
+  candidates.push_back(LocalStepsCandidate(kRecipeMethod, *recipe));
   return candidates;
 }
 

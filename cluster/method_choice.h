@@ -63,9 +63,10 @@ inline constexpr char kBfloat16Method[] = "all-reduce in bfloat16";
 inline constexpr char kRecipeMethod[] = "local steps";
 
 // Returns those of method="auto" in one job, from the exact all-reduce to the narrowest, and then
-// local steps. It estimates their processor time, and takes only the fragments from `recipe`.
+// local steps if there is a `recipe`. It estimates their processor time, and takes only the
+// fragments from that.
 std::vector<MethodCandidate> CandidatesOfAuto(const JobMeasurement& job, const ModelSize& model,
-                                              LocalSteps recipe);
+                                              std::optional<LocalSteps> recipe);
 
 // The predictions of all candidates, and the index of the one to run.
 struct MethodChoice {

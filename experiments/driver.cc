@@ -39,6 +39,7 @@ std::vector<VerbGroup> VerbGroups() {
 
 // The installed command runs these itself (python/starling/_cli/_launcher.py).
 constexpr std::pair<const char*, const char*> kInstalledVerbs[] = {
+    {"run", "run a DDP or HSDP script, unedited, with quantized gradients"},
     {"examples", "copy the scripts and configs of the manual into a folder"},
     {"build", "compile optional parts beforehand"}};
 
@@ -56,7 +57,7 @@ int Usage(FILE* out) {
     if (!rows.empty()) std::fprintf(out, "\n%s:\n%s", group.title.c_str(), rows.c_str());
   }
   if (IsInstalled()) {
-    std::fprintf(out, "\nSet up:\n");
+    std::fprintf(out, "\nUse with your own scripts:\n");
     for (const auto& [name, summary] : kInstalledVerbs) std::fputs(row(name, summary).c_str(), out);
   }
   std::fprintf(out,
@@ -87,9 +88,10 @@ absl::Status UnknownVerb(const std::string& name) {
   for (const auto& [installed, summary] : kInstalledVerbs) {
     verbs.emplace_back(installed);
     if (name != installed) continue;
-    return absl::InvalidArgumentError(
-        absl::StrCat("only an installation by pip has the command \"", name,
-                     "\"; a clone has the examples in docs/, and builds with ./bazelw"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "only an installation by pip has the command \"", name,
+        "\"; a clone has the examples in docs/, builds with ./bazelw, and runs scripts with "
+        "`python -m starling run`"));
   }
   return absl::InvalidArgumentError(absl::StrCat(
       "no command \"", name, "\"", DidYouMean(name, verbs), " `starling help` lists them"));

@@ -255,6 +255,7 @@ starling_library(
     batched = False,
     target_compatible_with = PYTHON_ONLY,
     deps = [
+        "//cluster:auto_controller",
         "//cluster:interval_choice",
         "//cluster:method_choice",
         "//cluster:step_speedup",

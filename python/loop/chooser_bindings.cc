@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "cluster/auto_controller.h"
 #include "cluster/interval_choice.h"
 #include "cluster/method_choice.h"
 #include "cluster/step_speedup.h"
@@ -34,15 +35,6 @@ JobMeasurement MeasurementOf(py::handle given) {
   Read(given, "most_overlap_ms", &job.most_overlap_ms);
   Read(given, "jitter_ms", &job.jitter_ms);
   Read(given, "overhead_ms", &job.overhead_ms);
-  Read(given, "all_reduce_work_ms", &job.all_reduce_work_ms);
-  Read(given, "reducer_ms", &job.reducer_ms);
-  Read(given, "quantized_excess_ms", &job.quantized_excess_ms);
-  Read(given, "node_time_share", &job.node_time_share);
-  if (!given.attr("buckets").is_none()) {
-    Read(given.attr("buckets"), "overlap_share", &job.overlap_share);
-    job.SetBuckets(given.attr("buckets").attr("sizes").cast<std::vector<double>>());
-    Read(given.attr("buckets"), "may_merge", &job.may_merge_buckets);
-  }
   return job;
 }
 
@@ -64,6 +56,45 @@ ModelSize ModelSizeOf(py::handle given) {
   Read(given, "message_mb", &model.message_mb);
   Read(given, "on_gpu", &model.on_gpu);
   return model;
+}
+
+AutoJob AutoJobOf(py::handle given) {
+  AutoJob job;
+  Read(given, "node", &job.node);
+  job.model = ModelSizeOf(given.attr("model"));
+  if (!given.attr("recipe").is_none()) job.recipe = LocalStepsOf(given.attr("recipe"));
+  Read(given, "bucket_bytes", &job.bucket_bytes);
+  Read(given, "may_merge_buckets", &job.may_merge_buckets);
+  Read(given, "may_quantize", &job.may_quantize);
+  Read(given, "run_steps", &job.run_steps);
+  Read(given, "allows_local_steps", &job.allows_local_steps);
+  Read(given, "is_in_join", &job.is_in_join);
+  Read(given, "bits", &job.bits);
+  Read(given, "is_bfloat16", &job.is_bfloat16);
+  return job;
+}
+
+StepTiming StepTimingOf(py::handle given) {
+  StepTiming times;
+  times.number = static_cast<int64_t>(given.attr("number").cast<double>());
+  Read(given, "period_ms", &times.period_ms);
+  Read(given, "wait_ms", &times.wait_ms);
+  Read(given, "overlap_ms", &times.overlap_ms);
+  Read(given, "reductions", &times.reductions);
+  Read(given, "work_ms", &times.work_ms);
+  Read(given, "overhead_ms", &times.overhead_ms);
+  Read(given, "reducer_ms", &times.reducer_ms);
+  return times;
+}
+
+LinkProbe LinkProbeOf(py::handle given, bool rules_out_local_steps) {
+  LinkProbe probe;
+  Read(given.attr("link"), "latency_ms", &probe.latency_ms);
+  Read(given.attr("link"), "ms_per_mb", &probe.ms_per_mb);
+  Read(given, "node_time_share", &probe.node_time_share);
+  Read(given, "spent_ms", &probe.spent_ms);
+  probe.rules_out_local_steps = rules_out_local_steps;
+  return probe;
 }
 
 // pybind11 would take a bare std::function for a Python callable.
@@ -92,7 +123,6 @@ void BindIntervals(py::module_& module) {
 
 void BindMethods(py::module_& module) {
   module.attr("MOST_MEASURED_WORKERS") = kMostMeasuredWorkers;
-  module.attr("MOST_TIME_OF_NARROWER") = kMostTimeOfNarrower;
   module.attr("EXACT_METHOD") = kExactMethod;
   module.attr("BFLOAT16_METHOD") = kBfloat16Method;
   module.attr("RECIPE_METHOD") = kRecipeMethod;
@@ -137,9 +167,51 @@ void BindMethods(py::module_& module) {
                MethodChoice choice = ChooseMethod(MeasurementOf(job), candidates, running);
                return std::pair(choice.chosen, std::move(choice.predictions));
              });
-  module.def("ms_per_mb_from_wait", [](py::handle job, double wait_ms, double time_share) {
-    return MeasurementOf(job).MsPerMbFromWait(wait_ms, time_share);
-  });
+}
+
+void BindController(py::module_& module) {
+  py::class_<Waits>(module, "Waits")
+      .def_readonly("compute_ms", &Waits::compute_ms)
+      .def_readonly("wait_ms", &Waits::wait_ms)
+      .def_property_readonly("share", &Waits::share)
+      .def_property_readonly("is_first",
+                             [](const Waits& waits) { return waits.kind == WindowKind::kFirst; })
+      .def_property_readonly("is_later",
+                             [](const Waits& waits) { return waits.kind == WindowKind::kLater; });
+  py::enum_<Restraint>(module, "Restraint")
+      .value("NONE", Restraint::kNone)
+      .value("RULED_OUT", Restraint::kRuledOut)
+      .value("NOT_ALLOWED", Restraint::kNotAllowed)
+      .value("IN_JOIN", Restraint::kInJoin);
+  py::class_<AutoDecision>(module, "AutoDecision")
+      .def_readonly("running", &AutoDecision::running)
+      .def_readonly("best", &AutoDecision::best)
+      .def_readonly("changes", &AutoDecision::changes)
+      .def_readonly("is_pending", &AutoDecision::is_pending)
+      .def_readonly("restraint", &AutoDecision::restraint)
+      .def_readonly("local_steps", &AutoDecision::local_steps)
+      .def_readonly("best_all_reduce", &AutoDecision::best_all_reduce);
+  py::class_<AutoController>(module, "AutoController")
+      .def(py::init<int>())
+      .def("add_times",
+           [](AutoController& controller, const py::list& given, int64_t steps) {
+             std::vector<StepTiming> by_process;
+             for (const py::handle times : given) by_process.push_back(StepTimingOf(times));
+             return controller.AddTimes(by_process, steps);
+           })
+      .def("needs_probe",
+           [](AutoController& controller, const Waits& waits, py::handle job) {
+             return controller.NeedsProbe(waits, AutoJobOf(job));
+           })
+      .def("add_probe",
+           [](AutoController& controller, py::handle probe, bool rules_out_local_steps) {
+             controller.AddProbe(LinkProbeOf(probe, rules_out_local_steps));
+           })
+      .def("decide", [](AutoController& controller, const Waits& waits,
+                        py::handle job) { return controller.Decide(waits, AutoJobOf(job)); })
+      .def_property_readonly("has_chosen", &AutoController::has_chosen)
+      .def_property_readonly("has_postponed_local_steps",
+                             &AutoController::has_postponed_local_steps);
 }
 
 }  // namespace
@@ -147,6 +219,7 @@ void BindMethods(py::module_& module) {
 STARLING_BINDINGS(module) {
   BindIntervals(module);
   BindMethods(module);
+  BindController(module);
 }
 
 }  // namespace starling

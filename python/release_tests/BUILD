@@ -153,6 +153,7 @@ release_test(
         "faulty_gpus.py",
         "full_gpus.py",
         "gpus.py",
+        "hsdp_test.py",
         "sync_counts.py",
         "//tools/referee:files",
     ],

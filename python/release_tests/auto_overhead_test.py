@@ -15,11 +15,11 @@ import torch
 from fake_times import pretend_probes
 from staged_jobs import on_nodes_of, printed
 from starling._auto import _review, _spans, _timing, _window
-from starling._auto._stage_choice import StageChooser
 from starling._base import _torch_internals
 from starling._base.gpu import _instants
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._ddp._wait_meter import WaitMeter
+from starling._loop._tuner import AllReduceTuner
 from starling._method.engine._session import Session
 from starling._method.engine._stepper import Stepper
 from starling._method.lanes._executor import THREAD_NAME
@@ -123,7 +123,7 @@ class ExactStageTest(unittest.TestCase):
     @on(2)
     def test_the_time_of_the_first_choice_is_no_part_of_a_step(self):
         core = FakeCore()
-        core.charge(StageChooser, "add", 25)
+        core.charge(AllReduceTuner, "_gather_times", 25)
         self.assertEqual(goodputs(messages_of(core, 8)), [1])
 
     @on(2)

@@ -426,7 +426,7 @@ class SituationsTest(unittest.TestCase):
         norm = float(flat_gradient(model).norm())
         optimizer.step()
         optimizer.zero_grad()
-        self.assertEqual(model._replicas.hook.buckets._buckets, [])
+        self.assertEqual(model._replicas._adapter._known, [])
         loss(model, 1)
         self.assertAlmostEqual(model.metrics()["norm/0"], norm, places=5)
 

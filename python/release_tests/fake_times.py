@@ -1,17 +1,16 @@
 """Replaces the measurements of method="auto" in this process, so that its choice is known."""
 
 from starling._auto import _window
-from starling._auto._probe import LinkTiming
-from starling._auto._stage_choice import ProbeResult
+from starling._auto._probe import LinkTiming, ProbeResult
 from starling._auto._timing import StepTimer
 from starling._auto._worker_times import WorkerTimes
 from starling._base._step_times import StepTimes
-from starling._loop._stages import Stages
+from starling._loop._tuner import AllReduceTuner, TunedJob
 from starling._method.plan._stages import Method
 
 STEP_MS = 100.0
 _measure = StepTimer._of_process
-_gather_times = Stages._gather_times
+_gather_times = AllReduceTuner._gather_times
 
 
 def pretend(exchange_steps: float, slowness: float = 1, compression_steps: float = 0) -> None:
@@ -34,30 +33,28 @@ def pretend(exchange_steps: float, slowness: float = 1, compression_steps: float
 def pretend_waits(waiting_steps: float, node_time_share: float = 0, codec_steps: float = 0) -> None:
     """Lets an exact all-reduce wait for so many steps, and a narrower one for its share of them."""
 
-    def times(stages: Stages) -> list[StepTimes]:
-        bits = stages.current.bits or (16 if stages.current.method is Method.BFLOAT16 else 32)
+    def times(tuner: AllReduceTuner, job: TunedJob) -> list[StepTimes]:
+        bits = job.current.bits or (16 if job.current.method is Method.BFLOAT16 else 32)
         wait_ms = waiting_steps * STEP_MS * max(bits / 32, node_time_share)
-        work_ms = codec_steps * STEP_MS if stages.current.bits else 0
+        work_ms = codec_steps * STEP_MS if job.current.bits else 0
         made_up = StepTimes(period_ms=STEP_MS + wait_ms + work_ms, wait_ms=wait_ms, work_ms=work_ms)
         return [
             made_up._replace(number=one.number, reductions=one.reductions)
-            for one in _gather_times(stages)
+            for one in _gather_times(tuner, job)
         ]
 
-    Stages._gather_times = times  # type: ignore[method-assign, assignment]
+    AllReduceTuner._gather_times = times  # type: ignore[method-assign, assignment]
     pretend_probes(waiting_steps * STEP_MS, node_time_share)
 
 
 def pretend_probes(exact_ms: float, node_time_share: float = 0) -> None:
     """Takes what the link needs for an exact all-reduce of the model."""
 
-    def probe(stages: Stages, obstacle: str) -> ProbeResult:
-        model_mb = sum(parameter.nbytes for parameter in stages._trained()) / 1e6
-        return ProbeResult(
-            LinkTiming(0, max(exact_ms, 1e-6) / model_mb), node_time_share, obstacle, 0
-        )
+    def probe(tuner: AllReduceTuner, job: TunedJob) -> ProbeResult:
+        model_mb = sum(tuner._describe(job).bucket_bytes) / 1e6
+        return ProbeResult(LinkTiming(0, max(exact_ms, 1e-6) / model_mb), node_time_share, 0)
 
-    Stages._probe = probe  # type: ignore[method-assign, assignment]
+    AllReduceTuner._probe = probe  # type: ignore[method-assign, assignment]
 
 
 def shorten_windows() -> None:

@@ -250,9 +250,9 @@ class AutoTest(unittest.TestCase):
             net = deep_net()
             loop = apis.wrap("DataParallel", net, apis.adamw(net, 1e-4), "auto", **options)
             buckets = []
-            sizes = loop.api._replicas.hook.buckets.dense_sizes
+            hook = loop.api._replicas.hook
             with printed():
-                train(*loop[:2], range(12), lambda _: buckets.append(len(sizes())))  # noqa: B023
+                train(*loop[:2], range(12), lambda _: buckets.append(len(hook.bucket_sizes)))  # noqa: B023
             self.assertGreater(loop.api.history["choice"][-1]["bits"], 0)
             self.assertEqual(buckets[-1] < buckets[5], merges)
             self.assertEqual(count_models(loop.model), 1)

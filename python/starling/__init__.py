@@ -34,7 +34,7 @@ _MODULES: dict[str, str] = {
     "load": "results",
     "methods": "methods",
     "node_group": "_comm._node_group",
-    "register_quantized_hook": "_ddp._plain_hook",
+    "register_quantized_hook": "_loop._quantized_hook",
     "sweep": "runs",
     "topology": "topologies",
     "train": "runs",

@@ -16,7 +16,6 @@ VERSION: str
 IDLE_PERIOD: int
 LONGEST_INTERVAL: int
 MOST_MEASURED_WORKERS: int
-MOST_TIME_OF_NARROWER: float
 EXACT_METHOD: str
 BFLOAT16_METHOD: str
 RECIPE_METHOD: str
@@ -234,6 +233,45 @@ class MethodPrediction:
     bits: int
     bucket_mb: float
 
+class Waits:
+    """The typical step of a window (cluster/wait_window.h)."""
+
+    compute_ms: float
+    wait_ms: float
+    share: float
+    is_first: bool
+    is_later: bool
+
+class Restraint:
+    """Why a job stays with all-reduce although local steps would be faster."""
+
+    NONE: Restraint
+    RULED_OUT: Restraint
+    NOT_ALLOWED: Restraint
+    IN_JOIN: Restraint
+
+class AutoDecision:
+    """The result of one window."""
+
+    running: MethodPrediction
+    best: MethodPrediction
+    changes: bool
+    is_pending: bool
+    restraint: Restraint
+    local_steps: MethodPrediction
+    best_all_reduce: MethodPrediction
+
+class AutoController:
+    """That of cluster/auto_controller.h, with the records of starling/_loop/_tuner.py."""
+
+    has_chosen: bool
+    has_postponed_local_steps: bool
+    def __init__(self, processes: int) -> None: ...
+    def add_times(self, by_process: Sequence[object], steps: int) -> Waits | None: ...
+    def needs_probe(self, waits: Waits, job: object) -> bool: ...
+    def add_probe(self, probe: object, rules_out_local_steps: bool) -> None: ...
+    def decide(self, waits: Waits, job: object) -> AutoDecision: ...
+
 # A job, a recipe and a model are the records of starling/_auto/_choice.py.
 class Candidate:
     """A method among which choose_method chooses."""
@@ -265,7 +303,6 @@ def predict_interval(
     job: object, recipe: object, interval: int, delay: int, trained_steps: list[int]
 ) -> IntervalChoice: ...
 def range_of_speedup(expected: float, workers: float, goodput: float) -> tuple[float, float]: ...
-def ms_per_mb_from_wait(job: object, wait_ms: float, time_share: float) -> float: ...
 def count_turns(fragments: int, interval: int, delay: int) -> int: ...
 def norm_limit(norms: list[float], reject_above: float) -> float: ...
 def find_spikes(graded_norms: list[tuple[float, int]], factor: float) -> list[bool]: ...

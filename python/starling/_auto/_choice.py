@@ -20,14 +20,6 @@ def work_ms_of(compression_ms: float, has_late_correction: bool) -> float:
     return compression_ms / compression_ms_of(1, has_late_correction)
 
 
-class BucketShares(NamedTuple):
-    """How much of an all-reduce the backward pass can hide."""
-
-    overlap_share: float
-    sizes: list[int]  # in the order in which they are sent
-    may_merge: bool
-
-
 @dataclasses.dataclass(frozen=True)
 class Measurement:
     """A measured or planned job, as JobMeasurement in cluster/job_measurement.h."""
@@ -39,14 +31,9 @@ class Measurement:
     ms_per_mb: float
     model_mb: float
     run_steps: int = 0
-    buckets: BucketShares | None = None  # Without them, the chooser assumes usual ones.
-    node_time_share: float = 0
     most_overlap_ms: float = math.inf
     jitter_ms: float = 0
     overhead_ms: float = 0
-    all_reduce_work_ms: float = 0
-    reducer_ms: float = 0
-    quantized_excess_ms: float = 0
 
 
 @dataclasses.dataclass(frozen=True)

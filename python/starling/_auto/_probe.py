@@ -3,13 +3,15 @@
 import contextlib
 import math
 import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
 import torch
 
 from starling._base.gpu import _device
-from starling._comm._communicator import Call, Communicator
+
+AllReduce = Callable[[torch.Tensor], object]
 
 _FEWEST_ENTRIES = 1 << 12
 _MOST_ENTRIES = 1 << 22
@@ -27,6 +29,14 @@ class LinkTiming(NamedTuple):
     ms_per_mb: float  # of the values
 
 
+class ProbeResult(NamedTuple):
+    """What the processes find out together before they change their method."""
+
+    link: LinkTiming
+    node_time_share: float
+    spent_ms: float
+
+
 def _entries(size: float) -> int:
     return max(1, min(math.ceil(size / _FLOAT32_BYTES), _MOST_ENTRIES))
 
@@ -41,28 +51,34 @@ def _nanoseconds_without_core() -> int:
 
 
 class Probe:
-    """Times all-reduces over `job`. All its processes make the same calls, and get one result."""
+    """Times the all-reduce `job`. All processes make the same calls, and get one result.
 
-    def __init__(self, job: Communicator, device: torch.device) -> None:
+    `gather` returns the numbers that all of them have given it.
+    """
+
+    def __init__(
+        self, job: AllReduce, gather: Callable[[int], list[int]], device: torch.device
+    ) -> None:
         self._job = job
+        self._gather = gather
         self._device = device
         self.spent_ms = 0.0
 
     def _zeros(self, entries: int) -> torch.Tensor:
         return torch.zeros(entries, device=self._device)
 
-    def _time_once(self, comm: Communicator, values: torch.Tensor) -> float:
+    def _time_once(self, all_reduce: AllReduce, values: torch.Tensor) -> float:
         """Returns the shortest time of any process. The others have also waited for the last."""
         _device.synchronize(self._device)
         begin = time.perf_counter()
-        comm.sum(values)
+        all_reduce(values)
         _device.synchronize(self._device)
-        rows = self._job.checked_barrier(Call.PROBE, math.ceil(1e9 * (time.perf_counter() - begin)))
-        self.spent_ms += max(nanoseconds for (nanoseconds,) in rows) / 1e6
-        return min(nanoseconds for (nanoseconds,) in rows) / 1e6
+        nanoseconds = self._gather(math.ceil(1e9 * (time.perf_counter() - begin)))
+        self.spent_ms += max(nanoseconds) / 1e6
+        return min(nanoseconds) / 1e6
 
-    def _best_ms(self, comm: Communicator, values: torch.Tensor) -> float:
-        return min(self._time_once(comm, values) for _ in range(_REPEATS))
+    def _best_ms(self, all_reduce: AllReduce, values: torch.Tensor) -> float:
+        return min(self._time_once(all_reduce, values) for _ in range(_REPEATS))
 
     def is_slower_than(self, seconds: float, size: int) -> bool:
         """Tells that of an all-reduce of `size` bytes, from growing ones."""
@@ -87,8 +103,8 @@ class Probe:
         """Returns it without and with the time in which the threads have waited for a core."""
         before = _nanoseconds_without_core()
         ms = self._time_once(self._job, self._zeros(1))
-        rows = self._job.checked_barrier(Call.PROBE, _nanoseconds_without_core() - before)
-        return max(0, ms - sum(nanoseconds for (nanoseconds,) in rows) / 1e6), ms
+        nanoseconds = self._gather(_nanoseconds_without_core() - before)
+        return max(0, ms - sum(nanoseconds) / 1e6), ms
 
     def time_link(self) -> LinkTiming:
         """A crowded processor delays each message, but hardly slows one that is long enough."""
@@ -103,7 +119,7 @@ class Probe:
         transfer_ms = max(ms - min(delays_ms), ms / _GROWTH)
         return LinkTiming(min(latencies_ms), transfer_ms * 1e6 / (_FLOAT32_BYTES * entries))
 
-    def time_share_of_node(self, node: Communicator, link: LinkTiming) -> float:
+    def time_share_of_node(self, node: AllReduce, link: LinkTiming) -> float:
         """Returns the time of a long all-reduce over `node`, over that of one in the job."""
         entries = _entries(1e6 * _ENOUGH_MS / link.ms_per_mb)
         transfer_ms = self._best_ms(node, self._zeros(entries)) - self._best_ms(

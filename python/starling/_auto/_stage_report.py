@@ -4,14 +4,13 @@ import json
 
 from starling import _engine
 from starling._auto._report import EXTRAPOLATION, PrintedGoodput, describe_range, print_message
-from starling._auto._wait_review import Waits
 from starling._method.plan._stages import ALL_REDUCE, BITS, QUANTIZED
 
 _LONG_WAIT = 0.25  # as a share of the step
 _TO_STAY_EXACT = f'method="{ALL_REDUCE}" to stay exact'
 
 
-def _describe_wait(waits: Waits) -> str:
+def _describe_wait(waits: _engine.Waits) -> str:
     step_ms = waits.compute_ms + waits.wait_ms
     return f"has waited for {waits.share:.0%} of a step of {step_ms:,.1f} ms"
 
@@ -26,10 +25,14 @@ def _sooner(before: _engine.MethodPrediction, after: _engine.MethodPrediction) -
 
 
 class StageReport:
-    """Prints in the job's first process."""
+    """Prints in the job's first process. A hook without the wrapper has no `recipe`."""
 
-    def __init__(self, processes: int, recipe: str, prints: bool) -> None:
+    def __init__(
+        self, processes: int, recipe: str | None, prints: bool, is_on_one_machine: bool
+    ) -> None:
         self._processes = processes
+        self._is_wrapper = recipe is not None
+        self._is_on_one_machine = is_on_one_machine
         self._to_fix_recipe = f'To fix the choice, pass method="{recipe}", group="node"'
         self._prints = prints
         self._goodput = PrintedGoodput()
@@ -59,22 +62,37 @@ class StageReport:
 
     def _tell_choice(self, chosen: _engine.MethodPrediction, reasons: list[str]) -> None:
         self._goodput.set(chosen.goodput)
-        self._tell(self._describe_all_reduce(chosen) + reasons)
+        self._tell(self._describe_all_reduce(chosen) + reasons if self._is_wrapper else reasons)
 
-    def correct(self, running: _engine.MethodPrediction, waits: Waits) -> None:
-        """Repeats the message once later windows show that its goodput does not hold."""
-        if self._goodput.should_become(running.goodput):
-            self._tell_choice(running, [f"All-reduce {_describe_wait(waits)}."])
+    def tell_decision(
+        self, decision: _engine.AutoDecision, waits: _engine.Waits, step: int, obstacle: str
+    ) -> None:
+        """Prints whatever is new in the result of a window."""
+        running = decision.running
+        if decision.restraint == _engine.Restraint.RULED_OUT:
+            self.tell_obstacle(obstacle)
+        elif decision.restraint == _engine.Restraint.NOT_ALLOWED:
+            self._offer_local_steps(decision.best_all_reduce, decision.local_steps)
+        elif decision.restraint == _engine.Restraint.IN_JOIN:
+            sooner = _sooner(decision.best_all_reduce, decision.local_steps)
+            self._tell([f"Once join() has ended, auto makes local steps, which {sooner}."])
+        if decision.changes:
+            self._tell_change(running, decision.best, waits, step)
+        elif waits.is_first:
+            self._tell_stay(running, decision.best.speedup / running.speedup, waits)
+        elif waits.is_later and self._is_wrapper and not decision.is_pending:
+            if self._goodput.should_become(running.goodput):  # The printed one does not hold.
+                self._tell_choice(running, [f"All-reduce {_describe_wait(waits)}."])
 
-    def tell_stay(
-        self, running: _engine.MethodPrediction, gain: float, waits: Waits, is_on_one_machine: bool
+    def _tell_stay(
+        self, running: _engine.MethodPrediction, gain: float, waits: _engine.Waits
     ) -> None:
         sentences = [f"Exact all-reduce {_describe_wait(waits)}."]
         if running.method != _engine.EXACT_METHOD:
             sentences = [f"{_describe_width(running)} {_describe_wait(waits)}, and auto keeps it."]
-        elif is_on_one_machine:
+        elif self._is_on_one_machine:
             sentences.append("On one machine auto stays exact.")
-            if waits.share >= _LONG_WAIT:
+            if self._is_wrapper and waits.share >= _LONG_WAIT:
                 sentences.append('With group="process" it makes local steps, which wait less.')
         elif gain > 1:
             sentences.append("Too little of that is due to the link, so auto stays exact.")
@@ -86,7 +104,7 @@ class StageReport:
         refusal = f"auto will make no local steps, which this script rules out: {obstacle}."
         self._tell_once(obstacle, [refusal])
 
-    def offer_local_steps(
+    def _offer_local_steps(
         self, all_reduce: _engine.MethodPrediction, local_steps: _engine.MethodPrediction
     ) -> None:
         sentences = [
@@ -96,12 +114,6 @@ class StageReport:
             "processes before you save or evaluate.",
         ]
         self._tell_once("offer", sentences)
-
-    def tell_local_steps_after_join(
-        self, all_reduce: _engine.MethodPrediction, local_steps: _engine.MethodPrediction
-    ) -> None:
-        sooner = _sooner(all_reduce, local_steps)
-        self._tell([f"Once join() has ended, auto makes local steps, which {sooner}."])
 
     def tell_zero_across_nodes(self) -> None:
         sentences = [
@@ -119,11 +131,11 @@ class StageReport:
             [f"{optimizer} needs exact gradients, so none are quantized from step {step} on."]
         )
 
-    def tell_change(
+    def _tell_change(
         self,
         running: _engine.MethodPrediction,
         chosen: _engine.MethodPrediction,
-        waits: Waits,
+        waits: _engine.Waits,
         step: int,
     ) -> None:
         sooner = _sooner(running, chosen)
@@ -134,8 +146,9 @@ class StageReport:
             sentences = [
                 f"{_describe_width(running)} {_describe_wait(waits)}.",
                 f"From step {step} on, gradients travel {width}, which {sooner}.",
-                f"To fix the choice, pass those arguments, or {_TO_STAY_EXACT}.",
             ]
+            if self._is_wrapper:
+                sentences.append(f"To fix the choice, pass those arguments, or {_TO_STAY_EXACT}.")
             self._tell_choice(chosen, sentences)
         else:  # The recipe's own measurement will give the interval, in a further message.
             sentences = [

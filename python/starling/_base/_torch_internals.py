@@ -6,9 +6,11 @@ python/release_tests/torch_internals_test.py shows that they still do what we us
 
 import collections
 import contextlib
+import copy
 import datetime
 import functools
 import gc
+import importlib
 import inspect
 import io
 import operator
@@ -127,6 +129,18 @@ _NEEDS = [
         _ENDS_WORKERS,
     ),
 ]
+_FSDP = "torch.distributed.fsdp._fully_shard"
+_FSDP_REDUCTION = "foreach_reduce"
+_HOOK_OF_HSDP = "the hook for HSDP"
+_HSDP_NEEDS = [
+    (f"{_FSDP}._fsdp_collectives:{_FSDP_REDUCTION}", "fsdp_params current_stream", _HOOK_OF_HSDP),
+    (f"{_FSDP}._fsdp_common:DDPMeshInfo.__post_init__", "replicate_process_group", _HOOK_OF_HSDP),
+    (
+        f"{_FSDP}._fsdp_param:FSDPParam._init_sharded_param",
+        "padded_sharded_param_size",
+        _HOOK_OF_HSDP,
+    ),
+]
 if dist.is_available() and dist.is_nccl_available():
     _NEEDS += [
         ("torch:", "_foreach_copy_ _foreach_norm", _FAILS),
@@ -140,7 +154,12 @@ def _has(owner: Any, name: str) -> bool:
     if hasattr(owner, name) or name in getattr(owner, "__annotations__", ()):
         return True
     code = getattr(inspect.unwrap(owner), "__code__", None)
-    return code is not None and name in (*code.co_names, *code.co_varnames, *code.co_consts)
+    return code is not None and name in (
+        *code.co_names,
+        *code.co_varnames,
+        *code.co_cellvars,
+        *code.co_consts,
+    )
 
 
 def _warn(lacking: str, consequence: str, tested: str) -> None:
@@ -449,6 +468,10 @@ def leave_hook_out_of_copies(ddp: DistributedDataParallel) -> None:
     ddp._comm_hooks.clear()
 
 
+def has_comm_hook(ddp: DistributedDataParallel) -> bool:
+    return bool(ddp._get_ddp_logging_data().get("comm_hook"))
+
+
 def check_reduction_has_ended(ddp: DistributedDataParallel) -> None:
     """Raises DDP's own error if a backward pass has left out parameters that it waits for."""
     ddp._check_reducer_finalized()
@@ -613,6 +636,118 @@ def call_of_thread(thread: int) -> tuple[str, "dist.ProcessGroup"] | None:
             found = code.co_name, frame.f_locals.get("group") or default_group()
         frame = frame.f_back
     return found
+
+
+# FSDP2.
+
+
+class _ReplicaGroupStandIn:
+    """Takes the place of HSDP's group of replicas where there is no set_custom_all_reduce."""
+
+    def __init__(self, group: "dist.ProcessGroup", all_reduce: Callable[..., None]) -> None:
+        self.group = group
+        self._all_reduce = all_reduce
+
+    def size(self) -> int:
+        return self.group.size()
+
+    def allreduce(self, tensors: list[torch.Tensor], options: "dist.AllreduceOptions") -> object:
+        self._all_reduce(tensors[0], self.group, options.reduceOp)
+        return types.SimpleNamespace(wait=lambda: True)
+
+
+class FsdpUnit:
+    """The parameters that one call of fully_shard has sharded over one mesh."""
+
+    def __init__(self, module: torch.nn.Module, parameter_group: Any, is_only_one: bool) -> None:
+        self.module = module
+        self._parameter_group = parameter_group
+        self._has_setter = is_only_one and hasattr(module, "set_custom_all_reduce")
+        self._own_all_reduce = getattr(parameter_group, "_all_reduce_comm", None)
+        self.device: torch.device = parameter_group.device
+        mesh_info = parameter_group.mesh_info
+        ranks = mesh_info.mesh.mesh
+        dimension = mesh_info.replicate_mesh_dim
+        table = ranks[None] if dimension is None else ranks.movedim(dimension, 0)
+        self.ranks_by_replica: list[list[int]] = table.reshape(len(table), -1).tolist()
+        self.shards: dist.ProcessGroup | None = getattr(mesh_info, "shard_process_group", None)
+        policy = cast(Any, module)._get_fsdp_state()._mp_policy
+        # Those of the weights and of the gradients. None stands for the parameters' own.
+        self.sent_types = policy.param_dtype, policy.reduce_dtype or policy.param_dtype
+
+    @property
+    def replicas(self) -> "dist.ProcessGroup":
+        """The processes that have the same shard. Only a mesh with replicas has this group."""
+        group = self._parameter_group.mesh_info.replicate_process_group
+        return group.group if isinstance(group, _ReplicaGroupStandIn) else group
+
+    @property
+    def has_custom_all_reduce(self) -> bool:
+        own = self._own_all_reduce
+        is_set = own is not None and type(own).__name__ != "DefaultAllReduce"
+        return (
+            is_set or self.replicas is not self._parameter_group.mesh_info.replicate_process_group
+        )
+
+    def replace_all_reduce(self, all_reduce: Callable[..., None]) -> None:
+        """`all_reduce` takes a tensor, the group and the operation, and works in place."""
+        if self._has_setter:
+            cast(Any, self.module).set_custom_all_reduce(all_reduce)
+            return
+        mesh_info = copy.copy(self._parameter_group.mesh_info)  # Other units may share it.
+        mesh_info.replicate_process_group = _ReplicaGroupStandIn(self.replicas, all_reduce)
+        self._parameter_group.mesh_info = mesh_info
+
+    def restore_all_reduce(self) -> None:
+        if self._has_setter:
+            # The setter fails once the collector has found the module unreachable.
+            self._parameter_group._all_reduce_comm = self._own_all_reduce
+        else:
+            self._parameter_group.mesh_info.replicate_process_group = self.replicas
+
+
+def fsdp_units(model: torch.nn.Module) -> list[FsdpUnit]:
+    """Returns those of the model and of its parts, from the outside in."""
+    units: dict[int, FsdpUnit] = {}
+    for module in model.modules():
+        if hasattr(type(module), "_get_fsdp_state"):
+            state = vars(cast(Any, module)._get_fsdp_state())
+            groups = [
+                *filter(None, state.get("_fsdp_param_groups", [state.get("_fsdp_param_group")]))
+            ]
+            for group in groups:
+                units.setdefault(id(group), FsdpUnit(module, group, len(groups) == 1))
+    return [*units.values()]
+
+
+def running_fsdp_reduction() -> tuple[list[torch.Size], "torch.cuda.Stream"]:
+    """Returns the shapes in the buffer that HSDP all-reduces now, and the compute stream."""
+    frame = sys._getframe()
+    while frame.f_code.co_name != _FSDP_REDUCTION:
+        assert frame.f_back is not None
+        frame = frame.f_back
+    names = frame.f_locals
+    shapes = [parameter.padded_sharded_param_size for parameter in names["fsdp_params"]]
+    return shapes, names["current_stream"]
+
+
+def require_hsdp() -> None:
+    require(_HSDP_NEEDS, TESTED)
+
+
+def after_fsdp_setup(callback: Callable[[torch.nn.Module], None]) -> None:
+    """From now on, `callback` gets each root module of FSDP2 before its first forward pass."""
+    state_class = importlib.import_module(f"{_FSDP}._fsdp_state").FSDPState
+    lazy_init = state_class._lazy_init
+
+    @functools.wraps(lazy_init)
+    def init_and_call(state: Any) -> None:
+        is_new = state._is_root is None
+        lazy_init(state)
+        if is_new:
+            callback(state._modules[0])
+
+    state_class._lazy_init = init_and_call
 
 
 # torch.distributed.checkpoint has no hooks, and treats an optimizer's state as equal in all ranks.

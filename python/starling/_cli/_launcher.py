@@ -46,15 +46,24 @@ def _run_installed(arguments: list[str]) -> NoReturn:
 
 
 def main() -> NoReturn:
+    arguments = sys.argv[1:]
+    if arguments[:1] == ["help"] and arguments[1:2] in (
+        ["build"],
+        ["doctor"],
+        ["examples"],
+        ["run"],
+    ):
+        arguments = [*arguments[1:], "--help"]  # The program knows nothing of their flags.
+    subcommand = arguments[0] if arguments else None
+    if subcommand == "run":  # The user's program gets Python's own signal handlers.
+        from starling._cli import _run
+
+        _run.main(arguments[1:])
     # Undoes what Python sets up for itself.
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
     signal.signal(signal.SIGXFSZ, signal.SIG_DFL)
-    arguments = sys.argv[1:]
-    if arguments[:1] == ["help"] and arguments[1:2] in (["build"], ["doctor"], ["examples"]):
-        arguments = [*arguments[1:], "--help"]  # The program knows nothing of their flags.
-    subcommand = arguments[0] if arguments else None
     if subcommand == "fetch":  # It needs no torch.
         from starling import fetch
 

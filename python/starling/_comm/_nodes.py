@@ -20,6 +20,12 @@ class ProcessLocation(NamedTuple):
         processes = os.environ.get("LOCAL_WORLD_SIZE", "")
         return cls(socket.gethostname(), node, int(processes) if processes.isdecimal() else 0)
 
+    def with_node_of(self, rank: int) -> "ProcessLocation":
+        """Names the node if the launcher does not, for a caller that sees only some ranks."""
+        if self.node_id or not self.processes:
+            return self
+        return self._replace(node_id=str(rank // self.processes))
+
 
 def _cut(ranks: list[int], size: int) -> list[list[int]]:
     return [ranks[first : first + size] for first in range(0, len(ranks), size)]

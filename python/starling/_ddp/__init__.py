@@ -1,9 +1,8 @@
-"""torch's DistributedDataParallel inside Starling.
+"""The synchronous all-reduce of gradients, under torch's DDP and HSDP.
 
-`Replicas` holds the DDP over a process group, and builds it again when the group or the trained
-parameters change. Under method="auto" that DDP has one communication hook, `GradientHook`, whose
-waits a `WaitMeter` times. It sends exactly, in bfloat16, or through a `QuantizedAllReduce`, which
-_plain_hook.py also offers to a script's own DDP. A `CompressionMeter` measures what that saves and
-costs. DDP lets some scripts part their weights in silence, which
-_equal_weights.py turns into an error.
+One `GradientHook` averages flat buckets exactly, in bfloat16, or through a `QuantizedAllReduce`.
+`DdpAdapter` and `HsdpAdapter` feed it. A `WaitMeter` times its waits, and a `CompressionMeter`
+measures what compression saves and costs. `Replicas` holds the DDP of starling.DataParallel, and
+builds it again when the group or the trained parameters change. DDP lets some scripts part their
+weights in silence, which _equal_weights.py turns into an error.
 """

@@ -60,15 +60,15 @@ class CompressionMeter:
         self._squares = squares if self._squares is None else self._squares + squares
 
     @staticmethod
-    def total(meters: Iterable["CompressionMeter"]) -> Compression | None:
-        """Returns None if no pass was compressed."""
+    def total(meters: Iterable["CompressionMeter"], shards: int) -> Compression | None:
+        """Returns None if no pass was compressed. `meters` have seen one of a node's `shards`."""
         used = [meter for meter in meters if meter._squares is not None]
         if not used:
             return None
         by_meter = [meter._squares.tolist() for meter in used if meter._squares is not None]
         errors, exact = map(sum, zip(*by_meter, strict=True))
         return Compression(
-            compressed_node_bytes=sum(meter._sent_bytes for meter in used),
-            exact_node_bytes=sum(meter._exact_bytes for meter in used),
+            compressed_node_bytes=shards * sum(meter._sent_bytes for meter in used),
+            exact_node_bytes=shards * sum(meter._exact_bytes for meter in used),
             gradient_error=math.sqrt(errors / exact) if exact else None,
         )

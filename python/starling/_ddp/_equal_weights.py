@@ -10,7 +10,7 @@ from starling._base._errors import RunError
 from starling._base.gpu import _device
 from starling._base.gpu._pieces import on_host, pieces
 from starling._comm._communicator import Call, Communicator
-from starling._model._parameters import checksum
+from starling._model._parameters import checksum, local
 
 _STEPS_BETWEEN_CHECKS = 128
 _SAMPLES_PER_TENSOR = 64
@@ -71,7 +71,7 @@ def check(
     reads_all: bool = False,
 ) -> None:
     """Raises in all processes unless they have equal `parameters`. It is a collective call."""
-    weights = [parameter.data for parameter in parameters if parameter.numel()]
+    weights = [local(parameter) for parameter in parameters if local(parameter).numel()]
     rows = comm.checked_barrier(Call.EQUAL_WEIGHTS, _digest(weights, reads_all), were_averaged)
     digests, averaged = zip(*rows, strict=True)
     if len(set(digests)) > 1 and not _take_if_close(comm, weights):

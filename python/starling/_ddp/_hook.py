@@ -1,26 +1,17 @@
-"""The communication hook of method="auto", which averages a bucket and times the wait."""
+"""Averages buckets of gradients exactly, in bfloat16 or in a few bits, and times the waits."""
 
 import contextlib
 from collections.abc import Callable
 from typing import NamedTuple
 
 import torch
-import torch.distributed as dist
 
-from starling._comm._communicator import Call
-from starling._comm._process_group_communicator import ProcessGroupCommunicator
-from starling._ddp._buckets import Bucket, BucketCache
+from starling._ddp._buckets import Bucket, BucketSize, Position
 from starling._ddp._compression_meter import CompressionMeter
-from starling._ddp._quantized import (
-    BackwardPass,
-    Codec,
-    Messages,
-    QuantizedAllReduce,
-    RankPlacement,
-)
+from starling._ddp._quantized import BackwardPass, Codec, QuantizedAllReduce, RankPlacement
+from starling._ddp._transport import Messages, Transport
 from starling._ddp._wait_meter import WaitMeter
-from starling._method.engine._session import Session
-from starling._model._hooks import not_compiled
+from starling._method.plan._stages import Method, Stage
 
 
 class _Sum(NamedTuple):
@@ -31,62 +22,72 @@ class _Sum(NamedTuple):
     handle: int
 
 
-class _StepTransport:
+class _TimedTransport:
     """Carries the messages of a quantized all-reduce, and times its waits if it has a meter."""
 
-    def __init__(self, comm: ProcessGroupCommunicator) -> None:
-        self._comm = comm
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
         self.meter: WaitMeter | None = None
 
     def exchange(self, sends: Messages, receives: Messages) -> int:
-        return self._comm.exchange(sends, receives)
+        return self._transport.exchange(sends, receives)
 
     def wait(self, handle: int) -> None:
         with self.waiting():
-            self._comm.wait_in_step(handle)
+            self._transport.wait_in_step(handle)
 
     def all_reduce(self, values: torch.Tensor) -> None:
-        self.wait(self._comm.start_step_sum(values))
+        self.wait(self._transport.start_step_sum(values))
 
     def waiting(self) -> contextlib.AbstractContextManager[None]:
         return contextlib.nullcontext() if self.meter is None else self.meter.waiting()
 
 
 class GradientHook:
-    """The state of `average`. It sends through Starling's communicator, which names a dead peer.
+    """Replaces each bucket of a backward pass by its mean over some processes.
 
-    All collectives come from the thread of the backward pass, in the order of the buckets. That
-    thread waits for all of them in the last bucket, where DDP would wait next anyway.
+    All collectives come from the calling thread, in the order of the buckets. The means are
+    complete after the last bucket. On a GPU only the current stream waits for them.
+
+    Args:
+        transport: It connects the processes.
+        processes: Their number.
+        start_mean: A collective that also divides. Without it, exact gradients are scaled before
+            their sum, as in DDP.
+        accumulates: Whether a step's later passes bring the earlier passes' mean again, as in DDP.
     """
 
-    def __init__(self, comm: ProcessGroupCommunicator, session: Session) -> None:
-        """A failure ends `session`. That is a weak proxy, as the collector cannot see into DDP."""
-        self.comm = comm
-        self.processes = comm.progress.mesh.workers
+    def __init__(
+        self,
+        transport: Transport,
+        processes: int,
+        start_mean: Callable[[torch.Tensor], int] | None = None,
+        accumulates: bool = True,
+    ) -> None:
+        self.processes = processes
         self.passes = 0  # the backward passes that it has averaged
-        self._bytes_sent = 0  # apart from those of `_quantized`
+        self.current_pass = BackwardPass(0, 0)
         self.is_in_pass = False
+        self.bucket_sizes: list[BucketSize] = []  # of the dense ones in the latest pass
         self.compression = CompressionMeter()
-        self.buckets = BucketCache()
-        self._session = session
+        self._transport = transport
+        self._timed = _TimedTransport(transport)
+        self._start_mean = start_mean
+        self._accumulates = accumulates
+        self._bytes_sent = 0  # apart from those of `_quantized`
         self._sends_bfloat16 = False
         self._quantized: QuantizedAllReduce | None = None
-        self._transport = _StepTransport(comm)
-        self._pass = BackwardPass(0, 0)
-        self._before_pass: Callable[[], None] | None = None
-        self._of_active: bool | None = None  # who counts in the mean, inside join()
-        self._is_finished = False
-        self.are_all_active = True  # in the last pass
-        self._divisor = self.processes
+        self._divisor = processes
         self._sums: list[_Sum] = []  # in flight
 
-    def set_bfloat16(self, sends_bfloat16: bool) -> None:
-        self._sends_bfloat16 = sends_bfloat16
-
-    def quantize(self, codec: Codec, placement: RankPlacement, seed: int) -> None:
-        if self._quantized is None or self._quantized.codec != codec:
+    def set_stage(self, stage: Stage, placement: RankPlacement, seed: int) -> None:
+        """Sends the coming passes in the stage's bits. `seed` is that of the random rotations."""
+        self._sends_bfloat16 = stage.method is Method.BFLOAT16
+        codec = Codec(stage.bits, stage.compressor) if stage.method is Method.QUANTIZED else None
+        if self._quantized is not None and self._quantized.codec != codec:
             self.stop_quantizing()
-            self._quantized = QuantizedAllReduce(codec, self._transport, placement, seed)
+        if self._quantized is None and codec is not None:
+            self._quantized = QuantizedAllReduce(codec, self._timed, placement, seed)
 
     def stop_quantizing(self) -> None:
         self._bytes_sent = self.bytes_sent
@@ -96,57 +97,51 @@ class GradientHook:
     def bytes_sent(self) -> int:
         return self._bytes_sent + (self._quantized.bytes_sent if self._quantized else 0)
 
-    def begin_step(self, step: int) -> None:
-        self._pass = BackwardPass(step, 0)
+    def begin_step(self, step: int, number: int = 0) -> None:
+        """Names the next pass, for which the rotations are drawn."""
+        self.current_pass = BackwardPass(step, number)
+
+    def set_divisor(self, divisor: int) -> None:
+        """Sets what the sums are divided by, which at first is the number of processes."""
+        self._divisor = divisor
+
+    @property
+    def meter(self) -> WaitMeter | None:
+        return self._timed.meter
 
     def set_meter(self, meter: WaitMeter | None) -> None:
-        self._transport.meter = meter
+        self._timed.meter = meter
 
-    def call_before_passes(self, callback: Callable[[], None] | None) -> None:
-        """All processes call `callback` together, so it may communicate."""
-        self._before_pass = callback
+    def average(
+        self,
+        bucket: Bucket,
+        position: Position,
+        compute_stream: "torch.cuda.Stream | None" = None,
+    ) -> None:
+        """Takes `compute_stream` if the backward pass runs on another than the current stream."""
+        gradients = bucket.gradients
+        if position.is_first:
+            self.is_in_pass = True
+            self.bucket_sizes = []
+        entries = 0
+        if not gradients.is_sparse:
+            entries = gradients.numel()
+            self.bucket_sizes.append(BucketSize(entries, gradients.nbytes, bucket.tensors))
+        meter = self.meter
+        timing: contextlib.AbstractContextManager[None] = contextlib.nullcontext()
+        if meter is not None and compute_stream is not None:
+            timing = meter.beside(compute_stream, entries)
+        elif meter is not None:
+            timing = meter.in_hook(position.is_last, entries)
+        with timing:
+            self._send(bucket)
+            if position.is_last:
+                self._receive()
 
-    def set_join(self, of_active: bool | None) -> None:
-        self._of_active = of_active
-        self._divisor = self.processes
-
-    def set_finished(self, is_finished: bool) -> None:
-        """Inside join(), DDP calls the hook of a process without batches with zeros."""
-        self._is_finished = is_finished
-        self.are_all_active = not is_finished
-
-    def _begin_pass(self) -> None:
-        if self._before_pass is not None:
-            self._before_pass()
-        if self._of_active is not None:
-            rows = self.comm.checked_barrier(Call.JOIN, not self._is_finished, *self._pass)
-            active = sum(is_active for is_active, _, _ in rows)
-            # A finished process makes no steps.
-            self._pass = max(BackwardPass(*row[1:]) for row in rows)
-            self.are_all_active = active == self.processes
-            self._divisor = active if self._of_active else self.processes
-        self.is_in_pass = True
-
-    @not_compiled
-    def average(self, bucket: dist.GradBucket) -> torch.futures.Future[torch.Tensor]:
-        try:
-            meter = self._transport.meter
-            found, (is_first, is_last) = self.buckets.find(bucket)
-            with contextlib.nullcontext() if meter is None else meter.in_hook(is_last):
-                if is_first:
-                    self._begin_pass()
-                self._send(found)
-                if is_last:
-                    self._receive()
-            if meter is not None and is_last and not self._is_finished:
-                meter.time_reducer()
-            return found.mean
-        except BaseException:
-            with self._session.abort_on_error():  # The others must hear of it at once.
-                self.comm.abort()
-                if self._quantized is not None:
-                    self._quantized.release_buckets()
-                raise
+    def release_buckets(self) -> None:
+        """Forgets the buckets of a pass that has failed. No message may be under way."""
+        if self._quantized is not None:
+            self._quantized.release_buckets()
 
     def _ring_bytes(self, values: torch.Tensor) -> int:
         """Returns what a ring all-reduce sends from each process, and so from each node."""
@@ -157,34 +152,37 @@ class GradientHook:
         exact_bytes = self._ring_bytes(gradients)
         if self._quantized is not None and not gradients.is_sparse:
             self.compression.add_bucket(gradients, self._quantized.node_bytes(bucket), exact_bytes)
-            self._quantized.start(bucket, self._pass, self._divisor, self._pass.number > 0)
+            is_further_pass = self._accumulates and self.current_pass.number > 0
+            self._quantized.start(bucket, self.current_pass, self._divisor, is_further_pass)
             return
         is_narrowed = self._sends_bfloat16 and gradients.element_size() > 2 and exact_bytes > 0
         if is_narrowed:
             narrow_bytes = 2 * exact_bytes / gradients.element_size()
             self.compression.add_bucket(gradients, narrow_bytes, exact_bytes)
-        gradients.mul_(1 / self._divisor)  # A division would not give DDP's bits.
+        start: Callable[[torch.Tensor], int] = self._transport.start_step_sum
+        if self._divisor > 1 and self._start_mean is not None:
+            start = self._start_mean
+        elif self._divisor > 1:
+            gradients.mul_(1 / self._divisor)  # A division would not give DDP's bits.
         sent = gradients.bfloat16() if is_narrowed else gradients
-        self._sums.append(_Sum(gradients, sent, self.comm.start_step_sum(sent)))
+        self._sums.append(_Sum(gradients, sent, start(sent)))
         self._bytes_sent += self._ring_bytes(sent)
 
     def _receive(self) -> None:
-        """On a GPU it holds up only the stream, for which the end of the backward pass waits."""
         sums = self._sums
         self._sums = []
         self.is_in_pass = False
         handles = [one.handle for one in sums]
         if (sample := self.compression.take_sample()) is not None:
-            handles.append(self.comm.start_step_sum(sample))
+            handles.append(self._transport.start_step_sum(sample))
         if self._quantized is not None:
             self._quantized.finish()
-        with self._transport.waiting():
-            self.comm.wait_for_step(handles)
+        with self._timed.waiting():
+            self._transport.wait_for_step(handles)
         for gradients, sent, _ in sums:
             if sent is not gradients:
                 gradients.copy_(sent)
         if self._quantized is not None or self._sends_bfloat16:
             self.compression.end_pass(sample, self._divisor)
-        self.buckets.end_pass()
         self.passes += 1
-        self._pass = BackwardPass(self._pass.step, self._pass.number + 1)
+        self.begin_step(self.current_pass.step, self.current_pass.number + 1)

@@ -1,4 +1,4 @@
-"""Hands DDP's buckets to the quantized all-reduce of comm/two_stage_all_reduce.h."""
+"""Hands buckets to the quantized all-reduce of comm/two_stage_all_reduce.h."""
 
 import collections
 from typing import NamedTuple, Protocol
@@ -9,12 +9,11 @@ from starling import _engine
 from starling._base.gpu import _device, _kernels, _tile_codec
 from starling._ddp._accumulation import PreviousMeans
 from starling._ddp._buckets import Bucket
+from starling._ddp._transport import Messages
 
-Messages = list[tuple[int, _device.Buffer]]  # each with the rank at its other end
 
-
-class Transport(Protocol):
-    """Carries messages, which are matched by their order."""
+class EngineTransport(Protocol):
+    """Carries the engine's messages (python/loop/torch_communicator.h)."""
 
     def exchange(self, sends: Messages, receives: Messages) -> int: ...
 
@@ -71,7 +70,7 @@ class QuantizedAllReduce:
     """Averages the dense buckets of one backward pass after the other."""
 
     def __init__(
-        self, codec: Codec, transport: Transport, placement: RankPlacement, seed: int
+        self, codec: Codec, transport: EngineTransport, placement: RankPlacement, seed: int
     ) -> None:
         rank, node_of_rank, device = placement
         self.codec = codec

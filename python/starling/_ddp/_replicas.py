@@ -1,10 +1,11 @@
 """Holds the DistributedDataParallel that keeps a model equal in the processes of a group."""
 
 import contextlib
+import functools
 import warnings
 import weakref
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import torch
 from torch.distributed.algorithms.join import Join, JoinHook
@@ -14,9 +15,13 @@ from torch.utils.hooks import RemovableHandle
 from starling._base import _torch_internals
 from starling._base._errors import ConfigError, RunError
 from starling._comm._communicator import Call, Communicator
+from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._ddp import _equal_weights
+from starling._ddp._ddp_adapter import DdpAdapter
 from starling._ddp._hook import GradientHook
+from starling._ddp._hsdp_adapter import HsdpAdapter, replicated_units
 from starling._ddp._join import UnevenInputsHook
+from starling._method.engine._session import Session
 from starling._model import _hooks
 from starling._model._parameters import ignored
 
@@ -38,6 +43,16 @@ def _training_only(module: torch.nn.Module, trained: set[torch.Tensor]) -> Itera
     finally:
         for parameter in toggled:
             parameter.requires_grad = not parameter.requires_grad
+
+
+def _abort(
+    session: Session, comm: Communicator, hook: GradientHook, error: BaseException
+) -> NoReturn:
+    """Ends the session after a failed backward pass, so that the others hear of it at once."""
+    with session.abort_on_error():
+        comm.abort()
+        hook.release_buckets()
+        raise error
 
 
 class _ForwardPass:
@@ -66,7 +81,7 @@ class _ForwardPass:
 
 
 class Replicas:
-    """A DDP with the script's `options`, or none while this process is alone.
+    """A DDP with the script's `options`, or none while this process is alone or HSDP runs.
 
     `parameters` returns those of `module` whose gradients it averages, unless they are frozen.
     """
@@ -81,6 +96,11 @@ class Replicas:
         self.options = options
         self.ddp: DistributedDataParallel | None = None
         self.hook: GradientHook | None = None
+        self.comm: ProcessGroupCommunicator | None = None  # of the hook
+        self._adapter: DdpAdapter | None = None
+        self._hsdp: HsdpAdapter | None = None
+        self._before_passes: Callable[[], None] | None = None
+        self._uneven_inputs: UnevenInputsHook | None = None
         self.group: ProcessGroup | None = None
         self._find_parameters = parameters
         self.parameters = parameters()
@@ -94,16 +114,54 @@ class Replicas:
         self._steps = 0
         self._next_check = 0
 
+    def use_hook(self, comm: ProcessGroupCommunicator, session: Session) -> None:
+        """Gives the coming DDPs a hook that sends through `comm`, which names a dead peer."""
+        self.comm = comm
+        self.hook = GradientHook(comm, comm.progress.mesh.workers)
+        on_error = functools.partial(_abort, weakref.proxy(session), comm, self.hook)
+        self._adapter = DdpAdapter(self.hook, _hooks.weakly(self._before_pass), on_error)
+
+    def use_hsdp_hooks(self, device: torch.device) -> None:
+        """Hooks into the module's own all-reduce, in place of a DDP."""
+        units = replicated_units(self.module)
+        self._hsdp = HsdpAdapter(units, device, _hooks.weakly(self._before_pass))
+
+    @property
+    def hooks(self) -> "dict[GradientHook, ProcessGroup]":
+        """Each with the processes among which it averages."""
+        if self._hsdp is not None:
+            return self._hsdp.hooks
+        return {} if self.hook is None or self.group is None else {self.hook: self.group}
+
+    def drop_hook(self) -> None:
+        self.comm = None
+        self.hook = None
+        self._adapter = None
+        self._before_passes = None
+        self._uneven_inputs = None
+
+    def call_before_passes(self, callback: Callable[[], None] | None) -> None:
+        """All processes call `callback` together, so it may communicate."""
+        self._before_passes = callback
+
+    def _before_pass(self) -> None:
+        if self._before_passes is not None:
+            self._before_passes()
+        if self._uneven_inputs is not None and self.comm is not None:
+            self._uneven_inputs.before_pass(self.comm)
+
+    def mean_gradient_norm(self) -> float | None:
+        """Is None under HSDP, whose means are spread over the shards."""
+        return None if self._adapter is None else float(self._adapter.dense_norm())
+
     def connect(
         self,
         group: "ProcessGroup | None",
-        hook: GradientHook | None = None,
         tuned_options: dict[str, Any] | None = None,
         init_sync: bool = False,
     ) -> None:
         """Goes on with a DDP over `group`. Only `init_sync` makes that a collective call."""
         self.group = group
-        self.hook = hook
         self._tuned_options = tuned_options or {}
         self._build([parameter.requires_grad for parameter in self.parameters], init_sync)
 
@@ -116,8 +174,8 @@ class Replicas:
         self._are_trained = are_trained
         self._built_options = self._tuned_options
         self.ddp = None  # first, so that its buckets are free
-        if self.hook is not None:
-            self.hook.buckets.release()
+        if self._adapter is not None:
+            self._adapter.release_buckets()
         if self.group is None:
             return
         pairs = zip(self.parameters, are_trained, strict=True)
@@ -131,13 +189,14 @@ class Replicas:
             setattr(self.ddp, name, value)
         if self._script_hook is not None:
             self.ddp.register_comm_hook(*self._script_hook)
-        elif self.hook is not None and self.runs_hook:
-            self.hook.buckets.follow(self.ddp)
-            self.ddp.register_comm_hook(self.hook, GradientHook.average)
+        elif self._adapter is not None and self.runs_hook:
+            self._adapter.attach(self.ddp)
 
     @property
     def runs_hook(self) -> bool:
         """Whether the gradients pass through Starling's hook."""
+        if self._hsdp is not None:
+            return bool(self._hsdp.hooks)
         if self.ddp is None or self.hook is None or self._script_hook is not None:
             return False
         return not _torch_internals.compiles_reducer(self.ddp)
@@ -159,6 +218,8 @@ class Replicas:
         self._syncs = syncs
         if self.ddp is not None:
             self.ddp.require_backward_grad_sync = syncs
+        elif self._hsdp is not None:
+            self._hsdp.set_requires_all_reduce(syncs)
 
     def set_attribute(self, name: str, value: bool) -> None:
         """Sets one of BUFFER_FLAGS, also on later DDPs unless each forward pass sets it anew."""
@@ -189,7 +250,7 @@ class Replicas:
     def follow_new_parameters(self) -> None:
         """Covers what the script has added, with the values of the group's first process."""
         parameters = self._find_parameters()
-        if [*map(id, parameters)] != [*map(id, self.parameters)]:
+        if self._hsdp is None and [*map(id, parameters)] != [*map(id, self.parameters)]:
             self.parameters = parameters
             self._build([parameter.requires_grad for parameter in parameters], init_sync=True)
 
@@ -204,7 +265,8 @@ class Replicas:
 
     def check_pass_has_ended(self) -> None:
         """Raises before an update what DDP would raise only in the next forward pass."""
-        assert self.ddp is not None
+        if self.ddp is None:
+            return
         try:
             _torch_internals.check_reduction_has_ended(self.ddp)
         except RuntimeError as error:
@@ -219,28 +281,35 @@ class Replicas:
 
         It comes before the method's collectives, in which the watchdog sees no deadlock.
         """
-        if self.hook is not None and self._steps >= self._next_check:
+        if self.hook is not None and self.comm is not None and self._steps >= self._next_check:
             self._next_check = _equal_weights.next_check(self._steps)
             self.check_pass_has_ended()
             # The method's first step makes the weights equal.
             parameters = self.shared_parameters() if self._steps else []
-            _equal_weights.check(self.hook.comm, parameters, self.hook.passes > 0)
+            _equal_weights.check(self.comm, parameters, self.hook.passes > 0)
         self._steps += 1
 
     def check_all_skip(self) -> None:
         """A process that skipped a step alone would meet the others' gradients of that step."""
-        if self.hook is not None:
-            self.hook.comm.checked_barrier(Call.SKIP)
+        if self.comm is not None:
+            self.comm.checked_barrier(Call.SKIP)
 
     def join_hook(self, of_active: bool, at_end: Callable[[], None]) -> JoinHook:
         """Returns the hook for torch's Join, which calls `at_end` when all have finished."""
         assert self.ddp is not None and self.hook is not None
-        self.hook.set_join(of_active)
         of_ddp = self.ddp.join_hook(divide_by_initial_world_size=True)
-        return UnevenInputsHook(of_ddp, self.hook, at_end)
+        self._uneven_inputs = UnevenInputsHook(of_ddp, self.hook, of_active, at_end)
+        return self._uneven_inputs
+
+    @property
+    def are_all_active(self) -> bool:
+        """Whether all processes had a batch in the latest backward pass."""
+        return self._uneven_inputs is None or self._uneven_inputs.are_all_active
 
     @contextlib.contextmanager
     def join(self, throws: bool, of_active: bool, at_end: Callable[[], None]) -> Iterator[None]:
+        if self._hsdp is not None:
+            raise ConfigError("FSDP2 has no join(), so give all processes equally many batches")
         ddp = self.ddp
         hook = self.hook
         assert ddp is not None and hook is not None
@@ -252,22 +321,27 @@ class Replicas:
                 yield
         finally:
             self._has_join_block = False
-            hook.set_join(None)
+            self._uneven_inputs = None
+            hook.set_divisor(hook.processes)
             _torch_internals.leave_join(ddp)
 
     def close(self, keeps: Communicator) -> None:
         """Drops the DDP, and closes the hook's communicator unless that is `keeps`."""
-        comm = None if self.hook is None else self.hook.comm
-        self.connect(None, self.hook)
+        comm = self.comm
+        self._uneven_inputs = None
+        self.connect(None)
+        if self._hsdp is not None:
+            self._hsdp.detach()
         if comm is not None and comm is not keeps:
             comm.abandon()  # The others may close much later, and need nothing more of it.
             comm.close(wait=True)
-            self.hook = None
+            self.drop_hook()
 
     def shared_parameters(self) -> list[torch.Tensor]:
         """Returns those that are trained, and that DDP is to keep equal."""
         ignored_ids = ignored(self.module)
-        found = self._find_parameters()
+        # After a forward pass, FSDP2 may have put whole parameters in the place of its shards.
+        found = self._find_parameters() if self._hsdp is None else self.parameters
         return [one for one in found if one.requires_grad and id(one) not in ignored_ids]
 
     def attach(self, before_forward: Callable[[], None]) -> list[RemovableHandle]:

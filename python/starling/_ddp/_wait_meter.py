@@ -10,7 +10,7 @@ import torch
 
 from starling._base import _torch_internals
 from starling._base._step_times import StepTimes
-from starling._base.gpu import _instants
+from starling._base.gpu import _device, _instants
 from starling._base.gpu._instants import Instant, elapsed_ms
 from starling._model._hooks import not_compiled
 from starling._model._script_time import ScriptTime, ScriptTimeReader, script_clock
@@ -36,6 +36,7 @@ class _Spans:
     overlaps: list[_Span] = dataclasses.field(default_factory=list)  # one for each backward pass
     copies_out: list[_Span] = dataclasses.field(default_factory=list)  # of DDP's buckets, on a CPU
     of_optimizer: list[_Span] = dataclasses.field(default_factory=list)  # steps that communicate
+    entries: int = 0  # of all its buckets
 
 
 class _Step(NamedTuple):
@@ -56,6 +57,7 @@ class WaitMeter:
         self._last_end: Instant | None = None
         self._spans = _Spans()
         self._first_bucket: Instant | None = None
+        self._is_beside = False
         self._copies_begin: Instant | None = None
         self._optimizer_begin: Instant | None = None
         self._steps: collections.deque[_Step] = collections.deque()
@@ -76,7 +78,7 @@ class WaitMeter:
         return _instants.now(self._device)
 
     @contextlib.contextmanager
-    def in_hook(self, is_last: bool) -> Iterator[None]:
+    def in_hook(self, is_last: bool, entries: int) -> Iterator[None]:
         """Encloses all that the hook does for a bucket."""
         begin = self._now()
         with script_clock.stopped():
@@ -85,9 +87,36 @@ class WaitMeter:
         first_bucket = self._first_bucket or (begin if is_last else end)
         self._first_bucket = None if is_last else first_bucket
         if self._last_end is not None:  # A script that updates by hand never ends a step.
+            self._spans.entries += entries
             self._spans.in_hook.append(_Span(begin, end))
             if is_last:
                 self._spans.overlaps.append(_Span(first_bucket, begin))
+
+    @contextlib.contextmanager
+    def beside(self, compute_stream: "torch.cuda.Stream", entries: int) -> Iterator[None]:
+        """Encloses a bucket on a side stream, of which the backward pass waits for its last."""
+        with _device.on_stream(compute_stream):
+            begin = self._now()
+        self._is_beside = True
+        try:
+            yield
+        finally:
+            self._is_beside = False
+        wait = _Span(begin, self._now())
+        spans = self._spans
+        if self._last_end is None:
+            return
+        spans.entries += entries
+        if self._first_bucket is not None and spans.waits:
+            del spans.in_hook[-1], spans.waits[-1], spans.overlaps[-1]
+        self._first_bucket = self._first_bucket or begin
+        spans.in_hook.append(wait)
+        spans.waits.append(wait)
+        spans.overlaps.append(_Span(self._first_bucket, begin))
+
+    def begin_pass(self) -> None:
+        """Precedes the first call of `beside` in a backward pass."""
+        self._first_bucket = None
 
     def time_reducer(self) -> None:
         """Follows the last bucket's hook, after which DDP queues its copies out of the buckets."""
@@ -110,7 +139,7 @@ class WaitMeter:
     def waiting(self) -> Iterator[None]:
         begin = self._now()
         yield
-        if self._last_end is not None:
+        if self._last_end is not None and not self._is_beside:
             self._spans.waits.append(_Span(begin, self._now()))
 
     def time_exchange_of_optimizer(self, has_begun: bool) -> None:
@@ -136,7 +165,7 @@ class WaitMeter:
         self._last_end = self._now()
         self._script_time.take()
 
-    def take_oldest(self) -> StepTimes:
+    def take_oldest(self, model_entries: int) -> StepTimes:
         if not self._steps or not _instants.has_passed(self._steps[0].period.end):
             return StepTimes()
         number, period, spans, script = self._steps.popleft()
@@ -152,7 +181,7 @@ class WaitMeter:
             period_ms=period_ms,
             wait_ms=wait_ms,
             overlap_ms=_total_ms(spans.overlaps),
-            reductions=len(spans.overlaps),
+            reductions=max(spans.entries, 1) / model_entries,
             work_ms=work_ms,
             overhead_ms=lost_ms - work_ms + _total_ms(spans.of_optimizer),
             # The copies into the buckets cannot be timed, and take about as long as those out.

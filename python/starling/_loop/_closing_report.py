@@ -47,7 +47,7 @@ def _duration(seconds: float) -> str:
     return f"{seconds:.2f} s" if seconds >= 1 else f"{1e3 * seconds:.3g} ms"
 
 
-def _size(count: float) -> str:
+def describe_size(count: float) -> str:
     for unit, size in ("GB", 1e9), ("MB", 1e6), ("kB", 1e3):
         if count >= 0.9995 * size:
             return f"{count / size:.3g} {unit}"
@@ -62,11 +62,11 @@ def _describe_models(distance: float | None) -> str:
     return f"Its relative consensus distance at the last average was {distance:.2g}."
 
 
-def _describe_compression(compression: Compression) -> list[str]:
+def describe_compression(compression: Compression) -> list[str]:
     sent, exact, error = compression
     sentences = [
-        f"Compressed all-reduce has sent {_size(sent)} from each node, where exact all-reduce "
-        f"would have sent {_size(exact)}."
+        f"Compressed all-reduce has sent {describe_size(sent)} from each node, where exact "
+        f"all-reduce would have sent {describe_size(exact)}."
     ]
     if error is not None:
         sentences.append(
@@ -85,9 +85,9 @@ def print_report(measured: RunMetrics, compression: Compression | None, session:
             waited = 100 * (1 - measured.training_share)
             sentences.append(f"It has waited for other workers for {waited:.0f} % of that time.")
         if measured.bytes_between_nodes:
-            per_step = _size(measured.bytes_between_nodes / measured.steps)
+            per_step = describe_size(measured.bytes_between_nodes / measured.steps)
             sentences.append(f"It has sent {per_step} per step to other {peers}.")
         if compression is not None:
-            sentences += _describe_compression(compression)
+            sentences += describe_compression(compression)
         sentences.append(_describe_models(measured.distance_to_average))
     print_message(sentences)

@@ -9,12 +9,14 @@ from typing import TYPE_CHECKING, Any, Literal
 import torch
 from torch.nn.parallel import DistributedDataParallel
 
+from starling._auto._report import print_message
 from starling._base import _config, _torch_internals
 from starling._base._errors import ConfigError
 from starling._base.gpu import _device
 from starling._comm._worker_mesh import ranks_of
+from starling._ddp._hsdp_adapter import replicated_units, shard_group_of
 from starling._ddp._replicas import BUFFER_FLAGS, Replicas
-from starling._loop import _ddp_arguments, _discovery
+from starling._loop import _ddp_arguments, _discovery, _sharding_advice
 from starling._loop._obstacles import plannable
 from starling._loop._synchronous import SynchronousTraining
 from starling._loop._training_mixin import TrainingMixin
@@ -39,6 +41,19 @@ def _call(module: torch.nn.Module, inputs: tuple[Any, ...], options: dict[str, A
     return module(*inputs, **options)
 
 
+def _with_mesh_of(module: torch.nn.Module, options: Options) -> Options:
+    """Makes each replica of a sharded model a worker, if the method is a synchronous one."""
+    shards = shard_group_of(module)
+    kept = dataclasses.replace(options, group=shards, keeps_mesh=True)
+    if shards is None or not begins_as_ddp(kept):
+        return options
+    if any(unit.has_custom_all_reduce for unit in replicated_units(module)):
+        raise ConfigError("the model has a communication hook already")
+    if torch.distributed.get_rank() == 0 and (advice := _sharding_advice.of(module)):
+        print_message([advice])
+    return kept
+
+
 class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
     """Trains `module` with one of Starling's methods, in the line that had DistributedDataParallel.
 
@@ -48,7 +63,8 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
     `step()` also mixes, and their `state_dict()` holds the method's state.
 
     Args:
-        module: On its final device.
+        module: On its final device. If `fully_shard` has sharded it over the whole job, each of
+            its replicas is a worker, and only the all-reduce between them changes.
         *arguments: DDP's, from `device_ids` on.
         method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
         set: Overrides by path, such as `{"mixing.every_steps": 100}`.
@@ -146,6 +162,8 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
             find_unused_parameters=self.find_unused_parameters,
             replicas=in_group,
         )
+        if sharded and group is None:
+            training_options = _with_mesh_of(module, training_options)
         init_sync = ddp_options.get("init_sync", True)
         is_auto_ddp = begins_as_ddp(training_options)
         if in_group is not None or is_auto_ddp:
@@ -168,7 +186,9 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
         self._wrapped.start(init_sync, syncs_buffers)
         self._is_hooked = sharded
         self.bucket_bytes_cap = int(max(float(megabytes), 1) * 2**20)  # torch.compile's minimum
-        self._overlaps = group is None and (base.facts.defers_update or in_backward)
+        self._overlaps = training_options.group is None and (
+            base.facts.defers_update or in_backward
+        )
         if sharded:  # Scripts for FSDP2 keep calling the module itself.
             hook = _torch_internals.before_forward(module, lambda *_: self._before_forward())
             self._wrapped.remove_at_close(hook)
@@ -222,7 +242,7 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
     def _stay_synchronous(self, obstacle: str) -> tuple[SynchronousTraining, Replicas] | None:
         """Returns what runs, if that is DDP over all processes, which it then remains."""
         synchronous = None if self._wrapped is None else self._wrapped.synchronous
-        if synchronous is None or self._replicas is None:
+        if synchronous is None or self._replicas is None or self._replicas.ddp is None:
             return None
         synchronous.rule_out_local_steps(obstacle)
         return synchronous, self._replicas

@@ -1,4 +1,4 @@
-"""The interface through which the framework adapters and the sampler reach a training.
+"""The interface through which the adapters, the sampler and `starling run` reach a training.
 
 Beside it, _site_handle.py and the public classes, they may import nothing of this package
 (tests/layering).
@@ -16,6 +16,7 @@ from starling._checkpoints._record_age import has_outdated_record
 from starling._checkpoints._replica_state import replica_parts, restore_replica_parts, steps_in
 from starling._checkpoints._saved_state import without_record
 from starling._loop import _metrics
+from starling._loop._every_model import EveryModel
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._trainings import RankInWorker
 from starling._method.engine._stepper import Phase
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
     from torch.distributed import ProcessGroup
 
 __all__ = [
+    "EveryModel",
     "TrainingHandle",
     "as_plain_optimizer",
     "checksum",

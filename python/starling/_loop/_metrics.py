@@ -27,9 +27,10 @@ class ByWorker(NamedTuple):
         )
 
     @classmethod
-    def of_all_reduce(cls, workers: int, norm: float) -> "ByWorker":
+    def of_all_reduce(cls, workers: int, norm: float | None) -> "ByWorker":
         everyone = range(workers)
-        return cls(dict.fromkeys(everyone, 1 / workers), dict.fromkeys(everyone, norm), {})
+        norms = {} if norm is None else dict.fromkeys(everyone, norm)
+        return cls(dict.fromkeys(everyone, 1 / workers), norms, {})
 
     def by_rank(self, node_of_rank: list[int]) -> "ByWorker":
         """Takes the values of nodes, whose processes share their weight."""

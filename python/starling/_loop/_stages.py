@@ -1,23 +1,16 @@
 """Takes a model under method="auto" from exact all-reduce to the method that its link needs."""
 
 import dataclasses
-import weakref
 from collections.abc import Callable
 from typing import NamedTuple
 
 import torch
 import torch.distributed as dist
 
-from starling._auto._choice import LocalSteps, ModelSize
-from starling._auto._probe import Probe
-from starling._auto._stage_choice import (
-    ProbeResult,
-    StageChooser,
-    StageJob,
-    bucket_mb_between_hosts,
-)
+from starling._auto._choice import LocalSteps
+from starling._auto._probe import Probe, ProbeResult
 from starling._auto._stage_report import StageReport
-from starling._base._step_times import StepTimes
+from starling._base._errors import ConfigError
 from starling._base.gpu import _kernels, _tile_codec
 from starling._checkpoints._saved_state import STAGES
 from starling._comm import _node_group, _nodes
@@ -26,9 +19,9 @@ from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._comm._worker_mesh import WorkerMesh
 from starling._ddp._compression_meter import Compression, CompressionMeter
 from starling._ddp._hook import GradientHook
-from starling._ddp._quantized import Codec, RankPlacement, needs_exact_gradients, peers_of
+from starling._ddp._quantized import RankPlacement, needs_exact_gradients, peers_of
 from starling._ddp._replicas import Replicas
-from starling._ddp._wait_meter import WaitMeter
+from starling._loop._tuner import AllReduceTuner, AutoJob
 from starling._method.engine._session import Session
 from starling._method.engine._state_placement import StateSize, has_room_on_gpu
 from starling._method.plan._options import Options
@@ -37,9 +30,16 @@ from starling._model._wrapper_optimizers import ranks_of_zero
 
 _LONGEST_ALL_REDUCE_SECONDS = 20.0  # On a slower link not even the first steps are exact.
 _FIRST_BITS = 4  # in their place
-# After the first choice, only one step in the shorter of these two spans is measured.
-_MS_PER_SAMPLE = 500
-_MOST_STEPS_PER_SAMPLE = 32
+_SHARDED = "HSDP averages all gradients; local steps need a mesh of one node, and group="
+
+_BUCKETS = 8
+_SMALLEST_BUCKET_MB = 1  # DDP's first one
+_LARGEST_BUCKET_MB = 25  # DDP's others
+
+
+def _bucket_mb_between_hosts(model_bytes: int) -> float:
+    """Returns a size at which gloo can send most buckets during the backward pass."""
+    return min(max(model_bytes / 2**20 / _BUCKETS, _SMALLEST_BUCKET_MB), _LARGEST_BUCKET_MB)
 
 
 class Wrapper(NamedTuple):
@@ -61,6 +61,7 @@ class Stages:
         self.wrappers = [wrapper]
         self.base = base  # of the first wrapper
         self.hooks: list[GradientHook] = []  # of the wrappers
+        self._is_sharded = base.options.keeps_mesh
         self._compression: dict[CompressionMeter, None] = {}  # of all hooks so far, in order
         self.entries = [Stage(0, Method.EXACT)]
         self.stays = True  # with all-reduce in the next step
@@ -68,34 +69,36 @@ class Stages:
         self._layout = _node_group.layout_of_job(self._device)
         self._recorded = asked.recorded_stages
         if not asked.is_auto:
-            self._recorded = [Stage(0, Method.QUANTIZED, bits=base.facts.compressor_bits)]
+            bits = base.facts.compressor_bits
+            self._recorded = [Stage(0, Method.QUANTIZED if bits else Method.EXACT, bits=bits)]
         self.is_replayed = self._recorded is not None
-        self._keeps_looking = asked.adapts and not self.is_on_one_machine
         self._allows_local_steps = base.options.local_steps
         self._run_steps = 0
         self._has_zero_across_nodes = False
         self._may_quantize = True
         self._node_time_share: float | None = None
-        self._meter = WaitMeter(self._device)
-        self.is_measuring = False
-        self._steps_per_sample = 1
-        self._steps_to_sample = 1
         self._host_comm: ProcessGroupCommunicator | None = None
-        self._report = StageReport(base.mesh.workers, str(asked.method), base.mesh.is_first)
-        self._chooser = StageChooser(base.mesh.workers, self._report)
+        workers = base.mesh.workers
+        is_local = self.is_on_one_machine
+        self._report = StageReport(workers, str(asked.method), base.mesh.is_first, is_local)
+        adapts = asked.adapts and not is_local
+        self._tuner = AllReduceTuner(workers, self._device, self._report, adapts)
         self._connect_job(wrapper)
         if self._device.type != "cpu" and asked.is_auto and not self.is_on_one_machine:
             self._try_kernels()
-        if not self.is_on_one_machine:
+        if not (self.is_on_one_machine or self._is_sharded):
             self._open_connections()
-        self._is_link_very_slow = (
-            self._recorded is None and not self.is_on_one_machine and self._takes_too_long()
-        )
+        is_open = self._recorded is None and not self.is_on_one_machine and workers > 1
+        self._is_link_very_slow = is_open and self._takes_too_long()
         self.restore(self.entries, step=0)
 
     @property
     def current(self) -> Stage:
         return self.entries[-1]
+
+    @property
+    def is_measuring(self) -> bool:
+        return self._tuner.is_measuring
 
     @property
     def is_on_one_machine(self) -> bool:
@@ -112,7 +115,7 @@ class Stages:
 
     @property
     def compression(self) -> Compression | None:
-        return CompressionMeter.total(self._compression)
+        return CompressionMeter.total(self._compression, len(self.base.mesh.worker_ranks))
 
     def _open_connections(self) -> None:
         """Opens NCCL's for quantized messages while the GPU has room. It is a collective call."""
@@ -133,7 +136,18 @@ class Stages:
     def _takes_too_long(self, bits: int = 0) -> bool:
         """Tells that of one all-reduce, which is exact without `bits`. It is a collective call."""
         size = sum(one.numel() * bits // 8 if bits else one.nbytes for one in self._trained())
-        return Probe(self.base.comm, self._device).is_slower_than(_LONGEST_ALL_REDUCE_SECONDS, size)
+        shards = len(self.base.mesh.worker_ranks)
+        return self._new_probe().is_slower_than(_LONGEST_ALL_REDUCE_SECONDS, size // shards)
+
+    def _new_probe(self) -> Probe:
+        """All shards probe at once, so each sees the share of the link that its gradients get."""
+        comm = self.base.comm
+        of_all = self._comm_of_hosts() if self._is_sharded else comm
+
+        def gather(number: int) -> list[int]:
+            return [theirs for (theirs,) in of_all.checked_barrier(Call.PROBE, number)]
+
+        return Probe(comm.sum, gather, self._device)
 
     @staticmethod
     def _names_buckets(wrapper: Wrapper) -> bool:
@@ -149,16 +163,21 @@ class Stages:
         if self.is_on_one_machine or wrapper.base.comm.orders_streams:
             return {}
         trained = [one for one in wrapper.replicas.parameters if one.requires_grad]
-        return {"bucket_cap_mb": bucket_mb_between_hosts(sum(one.nbytes for one in trained))}
+        return {"bucket_cap_mb": _bucket_mb_between_hosts(sum(one.nbytes for one in trained))}
 
     def _connect_job(self, wrapper: Wrapper) -> None:
         replicas, base = wrapper
+        if self._is_sharded:
+            replicas.use_hsdp_hooks(self._device)
+            return
         assert isinstance(base.comm, ProcessGroupCommunicator)
-        hook = GradientHook(base.comm, weakref.proxy(base))
-        replicas.connect(dist.group.WORLD, hook, self._tuned_options(wrapper))
+        replicas.use_hook(base.comm, base)
+        replicas.connect(dist.group.WORLD, self._tuned_options(wrapper))
 
     def share(self, other: "Stages") -> None:
         """Takes over the wrappers of `other`."""
+        if self._is_sharded != other._is_sharded:
+            raise ConfigError("an optimizer trains a sharded module and one that is not sharded")
         other.close()
         self.wrappers += other.wrappers
         self._may_quantize &= other._may_quantize
@@ -171,23 +190,26 @@ class Stages:
         self._set_hooks()
 
     def _set_hooks(self) -> None:
-        method = self.current.method
-        may_choose = self._keeps_looking or not self._chooser.has_chosen
-        has_choice = method.is_all_reduce and self.base.mesh.workers > 1 and not self.is_replayed
-        self.is_measuring = has_choice and may_choose and self.runs_hooks
-        self.hooks = [replicas.hook for replicas, _ in self.wrappers if replicas.hook]
+        groups = {
+            hook: group for one in self.wrappers for hook, group in one.replicas.hooks.items()
+        }
+        self.hooks = [*groups]
         machine_of_rank = _nodes.index_by_rank(self._layout.machines)
-        placement = RankPlacement(dist.get_rank(), machine_of_rank, self._device)
-        for hook in self.hooks:
-            hook.set_bfloat16(method is Method.BFLOAT16)
+        stage = self.current
+        if stage.method is Method.QUANTIZED and not self._may_quantize:
+            stage = Stage(stage.at_step, Method.EXACT)
+        for hook, group in groups.items():
             self._compression[hook.compression] = None
-            if method is Method.QUANTIZED and self._may_quantize:
-                codec = Codec(self.current.bits, self.current.compressor)
-                hook.quantize(codec, placement, self.base.facts.seed)
-            else:
-                hook.stop_quantizing()
+            machines = [machine_of_rank[rank] for rank in dist.get_process_group_ranks(group)]
+            placement = RankPlacement(group.rank(), machines, self._device)
+            hook.set_stage(stage, placement, self.base.facts.seed)
         self._advise_on_zero()
-        self.restart_meter()
+        self._restart_tuner()
+
+    def _restart_tuner(self) -> None:
+        is_open = self.current.method.is_all_reduce and not self.is_replayed
+        has_choice = is_open and self.base.mesh.workers > 1 and self.runs_hooks
+        self._tuner.watch(self.hooks if has_choice else [])
 
     def _advise_on_zero(self) -> None:
         if self._has_zero_across_nodes and self.current.method is not Method.EXACT:
@@ -197,22 +219,15 @@ class Stages:
         for hook in self.hooks:
             hook.begin_step(step)
 
-    def restart_meter(self) -> None:
-        self._meter.restart()
-        self._steps_per_sample = 1
-        self._steps_to_sample = 1
-        self._time_hooks(self.is_measuring)
-
-    def _time_hooks(self, is_on: bool) -> None:
-        for hook in self.hooks:
-            hook.set_meter(self._meter if is_on else None)
-
     def restore(self, entries: list[Stage], step: int) -> None:
         """Takes a checkpoint's stages, or those of the history up to `step`."""
         if self._recorded and entries[-1].method is not Method.PROCESSES:
             entries = [one for one in self._recorded if one.at_step <= step] or entries
         if entries[-1].method is Method.QUANTIZED and not self.is_replayed:
             entries = self._with_allowed_codec(entries, step)
+        stages = [*entries, *(self._recorded or ())]
+        if self._is_sharded and not all(one.method.is_all_reduce for one in stages):
+            raise ConfigError(f"this checkpoint or history is of local steps, but {_SHARDED}")
         has_other_buckets = entries[-1].bucket_mb != self.current.bucket_mb
         self.entries = list(entries)
         if has_other_buckets and self.current.method.is_all_reduce:
@@ -251,7 +266,7 @@ class Stages:
 
     def time_exchange_of_optimizer(self, has_begun: bool) -> None:
         if self.is_measuring:
-            self._meter.time_exchange_of_optimizer(has_begun)
+            self._tuner.meter.time_exchange_of_optimizer(has_begun)
 
     def allow_local_steps(self) -> None:
         self._allows_local_steps = True
@@ -267,7 +282,7 @@ class Stages:
         """Spares a very slow link the first stage. It is a collective call."""
         self._is_link_very_slow = False
         self.stays = True
-        if self._takes_too_long(_FIRST_BITS):
+        if not self._is_sharded and self._takes_too_long(_FIRST_BITS):
             if obstacle := find_obstacle():
                 self._report.tell_obstacle(obstacle)
             elif self._allows_local_steps:
@@ -286,54 +301,34 @@ class Stages:
 
     def after_join(self, steps: int) -> None:
         self.begin_step(steps)
-        self.restart_meter()
+        self._restart_tuner()
         self.replay(steps)
-        if self._chooser.has_postponed_local_steps and self.current.method.is_all_reduce:
+        if self._tuner.controller.has_postponed_local_steps and self.current.method.is_all_reduce:
             self._begin(Stage(steps, Method.NODES))
 
     def measure(self, steps: int, find_obstacle: Callable[[], str]) -> None:
         """Follows a step that all processes have made, after which the run has made `steps`."""
-        self._steps_to_sample -= 1
-        if self._steps_to_sample > 1:
-            return
-        self._meter.end_step()
-        if self._steps_to_sample == 1:  # That was the begin of the sample.
-            self._time_hooks(True)
-            return
-        times = self._gather_times()
-        if (waits := self._chooser.add(times, self._steps_per_sample)) is not None:
-            job = self._describe_job()
-            stage = self._chooser.judge(
-                waits, job, self.current, steps, lambda: self._probe(find_obstacle())
-            )
-            if stage is not None:
-                self._begin(stage)
-                return
-        self._plan_sample(max(one.period_ms for one in times))
+        stage = self._tuner.end_step(self, steps, None if self._is_sharded else find_obstacle)
+        if stage is not None:
+            self._begin(stage)
 
-    def _plan_sample(self, period_ms: float) -> None:
-        if self._chooser.has_chosen and not self._keeps_looking:
-            self._set_hooks()
-            return
-        if self._chooser.has_chosen and period_ms > 0:  # A GPU may not have made the step yet.
-            steps = int(_MS_PER_SAMPLE / period_ms)
-            self._steps_per_sample = min(max(steps, 1), _MOST_STEPS_PER_SAMPLE)
-        self._steps_to_sample = self._steps_per_sample
-        if self._steps_per_sample > 1:
-            self._meter.pause()
-            self._time_hooks(False)
-        else:  # Choosing takes milliseconds, which would make all gains seem smaller.
-            self._meter.begin_step()
-
-    def _gather_times(self) -> list[StepTimes]:
-        """Returns each process's times. They travel between the hosts, past the GPUs."""
+    def _comm_of_hosts(self) -> ProcessGroupCommunicator:
+        """Returns a communicator among all processes that holds up no GPU."""
         comm = self.base.comm
         assert isinstance(comm, ProcessGroupCommunicator)
-        if comm.orders_streams:
+        if comm.orders_streams or self._is_sharded:
             comm = self._host_comm = self._host_comm or self._connect(None, torch.device("cpu"))
-        own = torch.tensor(self._meter.take_oldest(), dtype=torch.float64, device="cpu")
+        return comm
+
+    @property
+    def _first_ranks(self) -> list[int]:
+        """Returns each worker's first process, which stands for all of its shards."""
+        return [*self.base.mesh.peer_groups[0]]
+
+    def gather(self, row: torch.Tensor) -> torch.Tensor:
+        comm = self._comm_of_hosts()
         with comm.progress.calling("step()"):
-            return [StepTimes(*row) for row in comm.gather(own).tolist()]
+            return comm.gather(row)[self._first_ranks]
 
     def _connect(
         self, among: "dist.ProcessGroup | None", sends_from: torch.device
@@ -347,38 +342,29 @@ class Stages:
         has_replicas = len(self._layout.parts[0]) > 1
         return _node_group.group_of_node(self._device) if has_replicas else None
 
-    def _probe(self, obstacle: str) -> ProbeResult:
-        probe = Probe(self.base.comm, self._device)
+    def probe(self) -> ProbeResult:
+        probe = self._new_probe()
         link = probe.time_link()
         if self._node_time_share is None:  # Connecting the node takes long.
             self._node_time_share = 0
-            if (group := self._node_group()) is not None:
+            if not self._is_sharded and (group := self._node_group()) is not None:
                 node = self._connect(group, self._device)
-                self._node_time_share = probe.time_share_of_node(node, link)
+                self._node_time_share = probe.time_share_of_node(node.sum, link)
                 node.close(wait=True)
-        return ProbeResult(link, self._node_time_share, obstacle, probe.spent_ms)
+        return ProbeResult(link, self._node_time_share, probe.spent_ms)
 
     def _keeps_buckets(self, wrapper: Wrapper) -> bool:
         """Other buckets need a new DDP, which would not know a static graph."""
-        return self._names_buckets(wrapper) or wrapper.replicas.options.get("static_graph", False)
+        is_static = wrapper.replicas.options.get("static_graph", False)
+        return self._is_sharded or self._names_buckets(wrapper) or is_static
 
-    def _describe_job(self) -> StageJob:
-        buckets = [size for hook in self.hooks for size in hook.buckets.dense_sizes()]
-        count = max(1, sum(bucket.entries for bucket in buckets))
-        bucket_bytes = [bucket.bytes for bucket in buckets] or [4]
-        planned_count = sum(parameter.numel() for parameter in self.base.parameters.params)
-        model = ModelSize(
-            parameters=count,
-            item_bytes=sum(bucket_bytes) / count,
-            message_mb=self.base.facts.message_bytes * count / planned_count / 1e6,
-            on_gpu=self._device.type != "cpu",
-        )
-        return StageJob(
-            node=self.node_of_rank,
-            is_on_one_machine=self.is_on_one_machine,
-            model=model,
-            recipe=LocalSteps.of(self.base.facts),
-            bucket_bytes=bucket_bytes,
+    def describe(self) -> AutoJob:
+        node_of_rank = self.node_of_rank
+        return AutoJob(
+            node=[
+                0 if self.is_on_one_machine else node_of_rank[rank] for rank in self._first_ranks
+            ],
+            recipe=None if self._is_sharded else LocalSteps.of(self.base.facts),
             may_merge_buckets=not any(map(self._keeps_buckets, self.wrappers)),
             may_quantize=self._may_quantize,
             run_steps=self._run_steps,
@@ -408,11 +394,11 @@ class Stages:
         self.hooks = []  # They hold the old buckets.
         group = self._node_group() if self.current.method is Method.NODES else None
         for replicas, base in self.wrappers:
-            hook = None
+            replicas.drop_hook()
             if group is not None:
-                hook = GradientHook(self._connect(group, self._device), weakref.proxy(base))
+                replicas.use_hook(self._connect(group, self._device), base)
             named_mb = base.plan.asked.bucket_mb
-            replicas.connect(group, hook, None if named_mb is None else {"bucket_cap_mb": named_mb})
+            replicas.connect(group, None if named_mb is None else {"bucket_cap_mb": named_mb})
 
     def options_of_recipe(self, options: Options) -> Options:
         """Returns those of the trainings that make the local steps."""
@@ -449,8 +435,7 @@ class Stages:
         return choices + self.current.with_choices(of_recipe or [{**first, "recipe": recipe}])
 
     def close(self) -> None:
-        self.is_measuring = False
-        self._meter.restart()
+        self._tuner.watch([])
         for hook in self.hooks:
             hook.stop_quantizing()
         if self._host_comm is not None:

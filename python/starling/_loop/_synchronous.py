@@ -106,8 +106,8 @@ class SynchronousTraining:
             self.watch(optimizer)
 
     def _set_pass_callbacks(self) -> None:
-        for hook in self.stages.hooks:
-            hook.call_before_passes(None if self._is_settled else _hooks.weakly(self.settle))
+        for replicas, _ in self.stages.wrappers:
+            replicas.call_before_passes(None if self._is_settled else _hooks.weakly(self.settle))
 
     def rule_out_local_steps(self, obstacle: str) -> None:
         self._obstacle = obstacle
@@ -491,8 +491,9 @@ class SynchronousTraining:
                 for buffer, values in own:
                     buffer.copy_(values)
 
-    def mean_gradient_norm(self) -> float:
-        return math.hypot(*(float(hook.buckets.dense_norm()) for hook in self.stages.hooks))
+    def mean_gradient_norm(self) -> float | None:
+        norms = [replicas.mean_gradient_norm() for replicas, _ in self.stages.wrappers]
+        return None if None in norms else math.hypot(*filter(None, norms))
 
     # Uneven inputs.
 
@@ -504,7 +505,7 @@ class SynchronousTraining:
     def _are_all_active(self) -> bool:
         if self.is_in_join and not self.stages.runs_hooks:  # Nobody counts them.
             return False
-        return all(hook.are_all_active for hook in self.stages.hooks)
+        return all(replicas.are_all_active for replicas, _ in self.stages.wrappers)
 
     @property
     def _are_all_in_step(self) -> bool:

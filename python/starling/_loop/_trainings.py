@@ -83,6 +83,7 @@ def _make_way_for(base: Session) -> None:
 def _show_notes(base: Session) -> None:
     notes = list(base.facts.notes)
     is_alone = base.facts.workers == 1 and len(base.mesh.peer_groups) > 1
+    is_alone &= not base.options.keeps_mesh
     if is_alone and (base.options.method == "auto" or not base.facts.replicated):
         notes.append("starling: group= holds all processes, so no method has anybody to mix with")
     if base.mesh.is_first:
@@ -225,9 +226,9 @@ class Trainings:
         if self.synchronous is not None and not self._has_run_forward:
             self._search()  # torch.distributed.checkpoint asks the optimizers next.
         self.base.before_save()
-        if self.replicas is not None and self.replicas.hook is not None:
+        if self.replicas is not None and self.replicas.comm is not None:
             with self.base.abort_on_error():
-                self.replicas.hook.comm.synchronize()
+                self.replicas.comm.synchronize()
 
     # The optimizers.
 
@@ -656,6 +657,7 @@ class Trainings:
         averager = None if is_equal or self.first is None else self.first.averager
         distance = averager.distance_to_average() if averager else 0
         sees_exchanges = self.synchronous is None or self.synchronous.stages.runs_hooks
+        sees_exchanges &= not self.options.keeps_mesh  # HSDP sends over the script's own groups.
         return RunMetrics.of(self.clock, self.session, distance, sees_exchanges)
 
     @property

@@ -23,7 +23,8 @@ BUCKET_MB = "train.bucket_mb"
 
 # Overrides that mean something under all-reduce too. Any other one asks for the recipe.
 _OF_ANY_STAGE = {BUCKET_MB, "mixing.timeout_seconds", "seed", "workers_per_node"}
-_OF_QUANTIZED_STAGE = _OF_ANY_STAGE - {"workers_per_node"} | {_stages.BITS}
+_OF_EXACT_STAGE = _OF_ANY_STAGE - {"workers_per_node"}
+_OF_QUANTIZED_STAGE = _OF_EXACT_STAGE | {_stages.BITS}
 
 
 class MethodRequest(NamedTuple):
@@ -145,13 +146,16 @@ def resolve(options: Options, workers: int) -> MethodRequest:
 
 
 def begins_as_ddp(options: Options) -> bool:
-    """Whether this is "auto" or its quantized stage in one job, with workers of its own choice."""
+    """Whether this is "auto" or one of its stages in one job, with workers of its own choice."""
     check_distributed()
     is_one_job = options.site is None and options.process_group is None
     tunes_recipe = options.in_backward or options.lanes is not None
     is_supported = torch.__version__ >= "2.7" and dist.get_backend() != "mpi"
     is_open = is_one_job and is_supported and not (options.names_workers or tunes_recipe)
+    is_mapping = isinstance(options.overrides or {}, Mapping)
+    settings = _flattened(options.overrides)
     if is_open and options.method == _stages.QUANTIZED:
-        is_mapping = isinstance(options.overrides or {}, Mapping)
-        return is_mapping and _flattened(options.overrides).keys() <= _OF_QUANTIZED_STAGE
+        return is_mapping and settings.keys() <= _OF_QUANTIZED_STAGE
+    if is_open and options.method == _stages.ALL_REDUCE and options.keeps_mesh:
+        return is_mapping and settings.keys() <= _OF_EXACT_STAGE and not options.deterministic
     return options.method == "auto" and is_open and _resolve_auto(options.overrides).may_begin_exact

@@ -101,6 +101,8 @@ class Plan:
         has_inner = optimizer is not None or options.gradients_only
         self.has_inner = has_inner
         script_group = mesh.worker_ranks if has_group and options.replicas is None else None
+        if options.keeps_mesh:
+            script_group = tuple(mesh.ranks)
         parameters = _parameters.of_model(model, groups, script_group, also, options.moves_weights)
         self.parameters = parameters
         if parameters.has_half and not has_inner:

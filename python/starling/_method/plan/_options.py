@@ -42,6 +42,7 @@ class Options:
     is_module: bool = False  # A DataParallel reports forward passes, and the model holds weights.
     gradients_only: bool = False  # The script's optimizers step by themselves, as with DDP.
     names_workers: bool = False  # The script has given group=, if only "process".
+    keeps_mesh: bool = False  # `group` has the shards of one replica in fully_shard's own mesh.
     replicas: "ProcessGroup | None" = None  # `group`, if a DDP of Starling's own runs over it
     takes_over: bool = False  # from all-reduce, which has made room for the outer step on a GPU
     moves_weights: bool = True  # into a flat vector. Otherwise that holds copies, if it exists.

@@ -1,0 +1,248 @@
+"""register_quantized_hook: Starling's all-reduce in a DDP or HSDP model that it has not wrapped."""
+
+import functools
+import weakref
+from typing import Literal, NamedTuple, TypeVar
+
+import torch
+import torch.distributed as dist
+from torch.nn.parallel import DistributedDataParallel
+
+from starling._auto._probe import Probe, ProbeResult
+from starling._auto._stage_report import StageReport
+from starling._base import _torch_internals
+from starling._base._errors import ConfigError
+from starling._base.gpu import _device, _tile_codec
+from starling._comm import _nodes
+from starling._comm._host_group import HostGroup
+from starling._ddp._compression_meter import Compression, CompressionMeter
+from starling._ddp._ddp_adapter import DdpAdapter
+from starling._ddp._hook import GradientHook
+from starling._ddp._hsdp_adapter import HsdpAdapter, replicated_units
+from starling._ddp._quantized import RankPlacement, needs_exact_gradients
+from starling._ddp._transport import GroupTransport, library_of
+from starling._loop._tuner import AllReduceTuner, AutoJob
+from starling._method.plan._stages import WIDTHS, Method, Stage
+from starling._model._hooks import not_compiled
+from starling._model._script_time import script_clock
+from starling._model._wrapper_optimizers import parameters_of
+
+_T = TypeVar("_T")
+Bits = int | Literal["auto"]
+
+
+def check_bits(bits: object) -> None:
+    if bits != "auto" and (type(bits) is not int or bits not in WIDTHS):
+        raise ConfigError(f'bits must be 8, 4, 3, 2, 1 or "auto", not {bits!r}')
+
+
+def why_unsupported(model: torch.nn.Module) -> str:
+    """Returns why the model cannot take the hook, or "". It asks no other process."""
+    if isinstance(model, _torch_internals.StandInDDP):
+        return 'starling.DataParallel has the hook, with method="methods/quantized_allreduce"'
+    if isinstance(model, DistributedDataParallel):
+        if getattr(model, "skip_all_reduce_unused_params", False):
+            return "the hook needs every bucket, so leave out skip_all_reduce_unused_params"
+        if _torch_internals.compiles_reducer(model):
+            return 'the hook needs DDP\'s buckets, which "python_reducer" does not have'
+        has_hook = _torch_internals.has_comm_hook(model)
+        group = model.process_group
+        device = _device.of(model)
+    elif units := replicated_units(model):
+        has_hook = any(unit.has_custom_all_reduce for unit in units)
+        group = units[0].replicas
+        device = units[0].device
+    elif _torch_internals.fsdp_units(model):
+        return "the hook replaces the all-reduce between replicas, and this mesh has only shards"
+    else:
+        kind = type(model).__name__
+        return f"the hook is for torch's DistributedDataParallel or fully_shard, not for a {kind}"
+    if has_hook:
+        return "the model has a communication hook already"
+    if _device.is_gpu(device) and library_of(group, device) == "gloo":
+        return "on GPUs the hook needs NCCL, since gloo sends only from the host"
+    return ""
+
+
+def _gather(value: _T, group: "dist.ProcessGroup", device: torch.device) -> list[_T]:
+    values = [value] * group.size()
+    with _device.current(device):
+        dist.all_gather_object(values, value, group)
+    return values
+
+
+class _Link(NamedTuple):
+    """What the choice of bits needs, once the processes have connected."""
+
+    hosts: HostGroup
+    node_of_replica: list[int]
+    report: StageReport
+    tuner: AllReduceTuner
+
+
+class HookedModel:
+    """The hooks of a script's own DDP or HSDP model, and under "auto" the choice of their bits.
+
+    Its constructor asks no other process, and `connect` is due by the first backward pass. For the
+    choice, each backward pass that averages is a step, and each replica is a worker. So processes
+    that differ in their optimizers' steps, as inside join(), still decide together.
+    """
+
+    def __init__(self, model: torch.nn.Module, bits: Bits, seed: int = 0) -> None:
+        self._model = weakref.ref(model)  # The collector cannot see into DDP's reducer.
+        self._parameter_ids = {*map(id, model.parameters())}
+        self._bits = bits
+        self._seed = seed
+        self._may_quantize = True
+        self._passes = 0
+        self._placements: dict[dist.ProcessGroup, RankPlacement] = {}
+        self._link: _Link | None = None
+        self.stages = [Stage(0, Method.EXACT)]
+        if isinstance(bits, int):
+            self.stages = [Stage(0, Method.QUANTIZED, bits=bits)]
+        if isinstance(model, DistributedDataParallel):
+            self._device = _device.of(model)
+            self._group = model.process_group
+            self._replicas = [[rank] for rank in dist.get_process_group_ranks(self._group)]
+            hook = GradientHook(GroupTransport(self._group, self._device), self._group.size())
+            self._hooks = {hook: self._group}
+            DdpAdapter(hook, self._before_pass).attach(model)
+            _torch_internals.leave_hook_out_of_copies(model)
+        else:
+            units = replicated_units(model)
+            self._device = units[0].device
+            self._group = units[0].replicas
+            self._replicas = units[0].ranks_by_replica
+            self._hooks = HsdpAdapter(units, self._device, self._before_pass).hooks
+        self.is_first = dist.get_rank() == self._replicas[0][0]  # It prints the messages.
+        _models_of_process().add(self)
+
+    @property
+    def current(self) -> Stage:
+        return self.stages[-1]
+
+    @property
+    def compression(self) -> Compression | None:
+        meters = [hook.compression for hook in self._hooks]
+        return CompressionMeter.total(meters, shards=len(self._replicas[0]))
+
+    def connect(self) -> None:
+        """Finds out which processes share a node. It is a collective call."""
+        location = _nodes.ProcessLocation.of_process().with_node_of(dist.get_rank())
+        for group in dict.fromkeys(self._hooks.values()):
+            rows = _gather((location, (self._bits, self._seed)), group, self._device)
+            locations, settings = zip(*rows, strict=True)
+            if len(set(settings)) > 1:
+                raise ConfigError(
+                    f"the processes differ in their bits or their seed: {[*settings]}"
+                )
+            nodes = _nodes.index_by_rank(_nodes.ranks_by_node(dict(enumerate(locations))))
+            self._placements[group] = RankPlacement(group.rank(), nodes, self._device)
+        if self._bits == "auto" and len(self._replicas) > 1:
+            self._link = self._connect_hosts()
+        self._apply_stage()
+
+    def _connect_hosts(self) -> _Link:
+        hosts = HostGroup([rank for replica in self._replicas for rank in replica], self._device)
+        # All shards take the first one's view.
+        nodes = hosts.gather_objects(self._placements[self._group].node_of_rank)[
+            self._replicas[0][0]
+        ]
+        is_on_one_machine = len(set(nodes)) == 1
+        report = StageReport(len(nodes), None, self.is_first, is_on_one_machine)
+        if not is_on_one_machine:
+            if problem := max(hosts.gather_objects(_tile_codec.problem_of(self._device)).values()):
+                self._may_quantize = False
+                report.tell_no_kernels(problem)
+        tuner = AllReduceTuner(len(nodes), self._device, report, not is_on_one_machine)
+        return _Link(hosts, nodes, report, tuner)
+
+    def _apply_stage(self) -> None:
+        for hook, group in self._hooks.items():
+            hook.set_stage(self.current, self._placements[group], self._seed % 2**64)
+        if self._link is not None:
+            self._link.tuner.watch([*self._hooks])
+
+    def _before_pass(self) -> None:
+        if not self._placements:
+            self.connect()
+        if not self._may_quantize and self.current.method is Method.QUANTIZED:
+            self.stages.append(Stage(self._passes, Method.EXACT))
+            self._apply_stage()
+        if self._link is not None and self._link.tuner.is_measuring and self._passes > 0:
+            with script_clock.stopped():
+                stage = self._link.tuner.end_step(self, self._passes)
+            if stage is not None:
+                self.stages.append(stage)
+                self._apply_stage()
+        self._passes += 1
+
+    def note_step(self, optimizer: torch.optim.Optimizer) -> None:
+        """Runs before the step of any optimizer of this process."""
+        if self._parameter_ids.isdisjoint(map(id, parameters_of(optimizer))):
+            return
+        self._may_quantize &= not needs_exact_gradients(optimizer)
+        model = self._model()
+        # Inside join() some processes make no steps, and all must agree on a step's first pass.
+        if not (isinstance(model, DistributedDataParallel) and _torch_internals.is_in_join(model)):
+            for hook in self._hooks:
+                hook.begin_step(hook.passes)
+
+    # What the tuner asks.
+
+    def describe(self) -> AutoJob:
+        assert self._link is not None
+        return AutoJob(self._link.node_of_replica, self._may_quantize)
+
+    def gather(self, row: torch.Tensor) -> torch.Tensor:
+        assert self._link is not None
+        return self._link.hosts.gather(row, [replica[0] for replica in self._replicas])
+
+    def probe(self) -> ProbeResult:
+        """All shards probe at once, so each sees the share of the link that its gradients get."""
+        assert self._link is not None
+        hosts = self._link.hosts
+
+        def gather(number: int) -> list[int]:
+            return hosts.gather(torch.tensor([number], device="cpu")).flatten().tolist()
+
+        probe = Probe(functools.partial(dist.all_reduce, group=self._group), gather, self._device)
+        link = probe.time_link()
+        return ProbeResult(link, 0, probe.spent_ms)
+
+
+@functools.cache
+def _models_of_process() -> weakref.WeakSet[HookedModel]:
+    """Returns the models that are told of every optimizer's step."""
+    # This module must be importable with torch 1.13, which lacks the name.
+    from torch.optim.optimizer import register_optimizer_step_pre_hook
+
+    models: weakref.WeakSet[HookedModel] = weakref.WeakSet()
+
+    @not_compiled
+    def before_step(optimizer: torch.optim.Optimizer, *_: object) -> None:
+        for model in models:
+            model.note_step(optimizer)
+
+    register_optimizer_step_pre_hook(before_step)
+    return models
+
+
+def register_quantized_hook(model: torch.nn.Module, bits: Bits = 4, seed: int = 0) -> None:
+    """Makes a model send its gradients between nodes in a few bits each. All processes call it.
+
+    Inside a node the sum is exact, unless the job has only one node. All processes get the same
+    mean, and nothing needs to be saved. Sparse gradients, and those for LBFGS, are sent exactly.
+    A copy or a pickle of a DDP has no hook, as with torch's own hooks.
+
+    Args:
+        model: A DistributedDataParallel, or a module that `fully_shard` has sharded over a mesh of
+            two dimensions (HSDP). It has no communication hook yet.
+        bits: 8, 4, 3, 2 or 1. Below 4, a step makes less progress (docs/compression.md). "auto"
+            begins exactly, times the link, and follows it.
+        seed: That of the random rotations. It must be equal in all processes.
+    """
+    check_bits(bits)
+    if problem := why_unsupported(model):
+        raise ConfigError(problem)
+    HookedModel(model, bits, seed).connect()
