@@ -10,6 +10,8 @@ import starling
 import torch
 import torch.distributed as dist
 from apis import told
+from staged_jobs import flat_gradient, printed
+from torch.nn.parallel import DistributedDataParallel
 from workers import assert_same, loss, net, on, train
 
 DILOCO = "methods/diloco"
@@ -33,9 +35,13 @@ def make_graphed(module):
     torch.cuda.make_graphed_callables(module, (torch.ones(6, 5, dtype=torch.float64).cuda(),))
 
 
-def capture_step(model, optimizer):
+def batch_of_rank():
+    return torch.full((6, 5), 1.0 + dist.get_rank(), dtype=torch.float64).cuda()
+
+
+def capture_step(model, optimizer, stream=None):
     """Returns a function that replays a whole step, and one that makes the same step eagerly."""
-    batch = torch.full((6, 5), 1.0 + dist.get_rank(), dtype=torch.float64).cuda()
+    batch = batch_of_rank()
 
     def step():
         optimizer.zero_grad(set_to_none=False)
@@ -44,7 +50,7 @@ def capture_step(model, optimizer):
 
     graph = torch.cuda.CUDAGraph()
     torch.cuda.synchronize()
-    with torch.cuda.graph(graph):
+    with torch.cuda.graph(graph, stream=stream):
         step()
     return graph.replay, step
 
@@ -78,6 +84,28 @@ class CapturedStepTest(unittest.TestCase):
                 (replay if replays else step)()
             models.append(model)
         assert_same(*models, 0)
+
+
+class CapturedHookTest(unittest.TestCase):
+    @on(2)
+    def test_a_captured_pass_is_exact_and_says_so_once(self):
+        stream = torch.cuda.Stream()  # DDP must be built on the stream that captures it.
+        torch.cuda.set_stream(stream)
+        for bits in 4, "auto":
+            model = DistributedDataParallel(net())
+            starling.register_quantized_hook(model, bits)
+            optimizer = torch.optim.SGD(model.parameters(), 0)
+            train(model, optimizer, range(12))  # DDP times its first ten passes.
+            with printed() as text:
+                replay, step = capture_step(model, optimizer, stream)
+                replay()
+                replayed = flat_gradient(model)
+                step()
+            self.assertEqual(text.getvalue().count("a CUDA graph captures"), 1)
+            assert_same(flat_gradient(model), replayed, 0)
+            plain = DistributedDataParallel(net())
+            plain(batch_of_rank()).square().mean().backward()
+            assert_same(flat_gradient(plain), replayed, 0)
 
 
 class GraphedModuleTest(unittest.TestCase):

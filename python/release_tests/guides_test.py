@@ -19,7 +19,7 @@ from fake_times import pretend
 from guide_pages import DOCS, commands, fenced, patched, starling, with_fixed_choice
 
 GUIDES = (
-    "quickstart ddp_to_diloco across_sites two_labs frameworks paper_method paper_experiments"
+    "quickstart ddp_to_diloco hsdp across_sites two_labs frameworks paper_method paper_experiments"
 ).split()
 
 
@@ -27,6 +27,15 @@ def torchrun(script, processes=2):
     """Returns what rank 0 prints."""
     pathlib.Path("train.py").write_text(script)
     return forked_job.run(processes, "train.py")
+
+
+def run(*words):
+    """Runs a command that needs `torchrun`, of which this environment has only the module."""
+    command = pathlib.Path("torchrun")
+    command.write_text(f'#!/bin/sh\nexec "{sys.executable}" -m torch.distributed.run "$@"\n')
+    command.chmod(0o755)
+    variables = {**os.environ, "PATH": f"{os.getcwd()}:{os.environ['PATH']}"}
+    return subprocess.run(words, env=variables, text=True, capture_output=True, check=False)
 
 
 def on_pretended_link(script):
@@ -101,15 +110,6 @@ class GuidesTest(unittest.TestCase):
 
     def test_the_slow_link_of_the_quickstart(self):
         starling("examples", ".")
-        # This environment has torch, but not its commands.
-        torchrun = pathlib.Path("torchrun")
-        torchrun.write_text(f'#!/bin/sh\nexec "{sys.executable}" -m torch.distributed.run "$@"\n')
-        torchrun.chmod(0o755)
-        variables = {**os.environ, "PATH": f"{os.getcwd()}:{os.environ['PATH']}"}
-
-        def run(*words):
-            return subprocess.run(words, env=variables, text=True, capture_output=True, check=False)
-
         _, (shell, runner, rate, *script) = commands("quickstart.md", "bash ")
         self.assertIn("must be like 100mbit", run(shell, runner, "100", *script).stderr)
         # On a tenth of the rate, a busy machine does not change the choice.
@@ -122,6 +122,16 @@ class GuidesTest(unittest.TestCase):
         self.assertLess(loss, 5)
         self.assertLess(megabytes, 8)  # All-reduce sends 17.6.
         self.assertNotEqual(run(shell, runner, rate, "missing.py").returncode, 0)
+
+    def test_the_slow_link_of_the_sharded_model(self):
+        starling("examples", ".")
+        ((shell, runner, _, *script),) = commands("hsdp.md", "bash ")
+        job = run(shell, runner, "5mbit", *script, "--steps=24")  # slow even on a busy machine
+        if "network namespace" in job.stderr or "no program" in job.stderr:
+            self.skipTest(job.stderr)
+        self.assertEqual(job.returncode, 0, job.stderr)
+        self.assertRegex(job.stderr, r"(?s)gradients travel in \d bits.*relative error")
+        self.assertLess(numbers(job.stdout)[0], 5)
 
     def test_the_speedup_of_the_examples(self):
         starling("examples", ".")

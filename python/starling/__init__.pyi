@@ -7,11 +7,11 @@ from starling._base._errors import ConfigError as ConfigError
 from starling._base._errors import Error as Error
 from starling._base._errors import RunError as RunError
 from starling._comm._node_group import node_group as node_group
-from starling._loop._quantized_hook import register_quantized_hook as register_quantized_hook
 from starling._experiments._check import check as check
 from starling._frameworks.sites._sampler import Sampler as Sampler
 from starling._loop._data_parallel import DataParallel as DataParallel
 from starling._loop._optimizer import Optimizer as Optimizer
+from starling._loop._quantized_hook import register_quantized_hook as register_quantized_hook
 from starling._model._accum_adamw import AccumAdamW as AccumAdamW
 from starling._plugins._parts import Algorithm as Algorithm
 from starling._plugins._parts import Compressor as Compressor

@@ -18,7 +18,10 @@ _RUNNER = [_TOOLS / "case_times.py", _TOOLS / "wheel/forked_tests.py"]
 
 # The parts frameworks and scripts run these on Debian.
 _NEEDS_SSHD = "three_weeks_test.py"
-_NEEDS_NETWORK_NAMESPACE = "guides_test.py:test_the_slow_link_of_the_quickstart"
+_NEED_NETWORK_NAMESPACE = (
+    "guides_test.py:test_the_slow_link_of_the_quickstart",
+    "guides_test.py:test_the_slow_link_of_the_sharded_model",
+)
 
 
 def test_files(tree: Path) -> list[str]:
@@ -54,7 +57,7 @@ def run_files(
 def main() -> int:
     tree = _TOOLS.parent
     names = sys.argv[1:] or [name for name in test_files(tree) if name != _NEEDS_SSHD]
-    flags = [f"--without={_NEEDS_NETWORK_NAMESPACE}"]
+    flags = [f"--without={case}" for case in _NEED_NETWORK_NAMESPACE]
     return 0 if run_files(Path(sys.executable), tree, names, flags, os.environ) else 1
 
 

@@ -22,7 +22,7 @@ from starling._ddp._hook import GradientHook
 from starling._ddp._hsdp_adapter import HsdpAdapter, replicated_units
 from starling._ddp._join import UnevenInputsHook
 from starling._method.engine._session import Session
-from starling._model import _hooks
+from starling._model import _cuda_graphs, _hooks
 from starling._model._parameters import ignored
 
 if TYPE_CHECKING:
@@ -145,6 +145,11 @@ class Replicas:
         self._before_passes = callback
 
     def _before_pass(self) -> None:
+        if self._hsdp is not None and _cuda_graphs.is_capturing(self.parameters[0].device):
+            raise RunError(
+                "a CUDA graph is capturing HSDP's backward pass, and its replays would skip what "
+                "the host decides in each step; turn off the script's CUDA graphs"
+            )
         if self._before_passes is not None:
             self._before_passes()
         if self._uneven_inputs is not None and self.comm is not None:

@@ -9,6 +9,7 @@ import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
 
 from starling._auto._probe import Probe, ProbeResult
+from starling._auto._report import print_message
 from starling._auto._stage_report import StageReport
 from starling._base import _torch_internals
 from starling._base._errors import ConfigError
@@ -23,12 +24,18 @@ from starling._ddp._quantized import RankPlacement, needs_exact_gradients
 from starling._ddp._transport import GroupTransport, library_of
 from starling._loop._tuner import AllReduceTuner, AutoJob
 from starling._method.plan._stages import WIDTHS, Method, Stage
+from starling._model import _cuda_graphs
 from starling._model._hooks import not_compiled
 from starling._model._script_time import script_clock
 from starling._model._wrapper_optimizers import parameters_of
 
 _T = TypeVar("_T")
 Bits = int | Literal["auto"]
+
+_IN_GRAPH = (
+    "Gradients are sent exactly from now on, because a CUDA graph captures the backward pass. To "
+    "quantize them, turn off the program's CUDA graphs."
+)
 
 
 def check_bits(bits: object) -> None:
@@ -97,9 +104,9 @@ class HookedModel:
         self._passes = 0
         self._placements: dict[dist.ProcessGroup, RankPlacement] = {}
         self._link: _Link | None = None
-        self.stages = [Stage(0, Method.EXACT)]
+        self.current = Stage(0, Method.EXACT)
         if isinstance(bits, int):
-            self.stages = [Stage(0, Method.QUANTIZED, bits=bits)]
+            self.current = Stage(0, Method.QUANTIZED, bits=bits)
         if isinstance(model, DistributedDataParallel):
             self._device = _device.of(model)
             self._group = model.process_group
@@ -116,10 +123,6 @@ class HookedModel:
             self._hooks = HsdpAdapter(units, self._device, self._before_pass).hooks
         self.is_first = dist.get_rank() == self._replicas[0][0]  # It prints the messages.
         _models_of_process().add(self)
-
-    @property
-    def current(self) -> Stage:
-        return self.stages[-1]
 
     @property
     def compression(self) -> Compression | None:
@@ -140,7 +143,7 @@ class HookedModel:
             self._placements[group] = RankPlacement(group.rank(), nodes, self._device)
         if self._bits == "auto" and len(self._replicas) > 1:
             self._link = self._connect_hosts()
-        self._apply_stage()
+        self._begin(self.current)
 
     def _connect_hosts(self) -> _Link:
         hosts = HostGroup([rank for replica in self._replicas for rank in replica], self._device)
@@ -157,25 +160,37 @@ class HookedModel:
         tuner = AllReduceTuner(len(nodes), self._device, report, not is_on_one_machine)
         return _Link(hosts, nodes, report, tuner)
 
-    def _apply_stage(self) -> None:
+    def _begin(self, stage: Stage) -> None:
+        self.current = stage
         for hook, group in self._hooks.items():
-            hook.set_stage(self.current, self._placements[group], self._seed % 2**64)
+            hook.set_stage(stage, self._placements[group], self._seed % 2**64)
         if self._link is not None:
             self._link.tuner.watch([*self._hooks])
 
     def _before_pass(self) -> None:
         if not self._placements:
             self.connect()
+        if _cuda_graphs.is_capturing(self._device):
+            self._stay_exact()
         if not self._may_quantize and self.current.method is Method.QUANTIZED:
-            self.stages.append(Stage(self._passes, Method.EXACT))
-            self._apply_stage()
+            self._begin(Stage(self._passes, Method.EXACT))
         if self._link is not None and self._link.tuner.is_measuring and self._passes > 0:
             with script_clock.stopped():
                 stage = self._link.tuner.end_step(self, self._passes)
             if stage is not None:
-                self.stages.append(stage)
-                self._apply_stage()
+                self._begin(stage)
         self._passes += 1
+
+    def _stay_exact(self) -> None:
+        """Leaves the choice for good, because a graph's replays skip what the host decides."""
+        if self._link is None and self.current.method is Method.EXACT:
+            return
+        if self._link is not None:
+            self._link.tuner.watch([])
+            self._link = None
+        self._begin(Stage(self._passes, Method.EXACT))
+        if self.is_first:
+            print_message([_IN_GRAPH])
 
     def note_step(self, optimizer: torch.optim.Optimizer) -> None:
         """Runs before the step of any optimizer of this process."""
