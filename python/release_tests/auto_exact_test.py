@@ -24,7 +24,7 @@ from staged_jobs import (
     started,
     wide_net,
 )
-from starling._auto._stage_choice import bucket_mb_between_hosts
+from starling._loop._stages import bucket_mb_between_hosts
 from starling._loop._handle import TrainingHandle
 from torch import nn
 from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict

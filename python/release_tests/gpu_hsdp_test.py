@@ -12,7 +12,7 @@ import torch
 from staged_jobs import on_nodes_of, printed
 from torch import nn
 from torch.distributed.device_mesh import init_device_mesh
-from torch.distributed.fsdp import fully_shard
+from torch.distributed.fsdp import CPUOffloadPolicy, fully_shard
 from workers import on
 
 LAYERS = 6
@@ -26,7 +26,19 @@ class GradientTest(hsdp_test.GradientTest):
 
 
 class WrapperTest(hsdp_test.WrapperTest):
-    pass
+    @on(4)
+    def test_cpu_offloading_is_refused_and_the_hook_takes_it(self):
+        def offloaded():
+            return hsdp_test.sharded(offload_policy=CPUOffloadPolicy(pin_memory=False))
+
+        def own_gradient(net):
+            hsdp_test.loss(net, 0).backward()
+            return net.head.weight.grad.to_local().cpu()
+
+        with self.assertRaisesRegex(starling.ConfigError, "register_quantized_hook"):
+            starling.DataParallel(offloaded(), method="auto")
+        expected = own_gradient(hsdp_test.hooked(hsdp_test.sharded()))
+        self.assertTrue(torch.equal(own_gradient(hsdp_test.hooked(offloaded())), expected))
 
 
 class SlowLayer(nn.Linear):

@@ -269,6 +269,15 @@ class WrapperTest(unittest.TestCase):
             starling.DataParallel(net, method=QUANTIZED).close()
 
     @on(4)
+    def test_the_script_still_finds_the_modules_methods_and_parts(self):
+        net = sharded()
+        model = starling.DataParallel(net, method=QUANTIZED)
+        self.assertIs(model.blocks, net.blocks)
+        model.set_requires_gradient_sync(False)
+        loss(model, 0).backward()
+        self.assertEqual(model.bytes_sent, 0)
+
+    @on(4)
     def test_replicas_that_part_are_an_error(self):
         model = starling.DataParallel(sharded(), method="auto")
         optimizer = torch.optim.SGD(model.parameters(), 1 + model.worker)

@@ -20,7 +20,7 @@ from workers import assert_same, loss, on, train
 
 PROGRAM = """
 import signal, sys, helper
-print(__name__, sys.argv[1:], signal.getsignal(signal.SIGINT) is signal.default_int_handler)
+print(__name__, sys.argv[1:], signal.getsignal(signal.SIGPIPE) is signal.SIG_IGN)
 sys.exit(int(sys.argv[-1]))
 """
 
@@ -111,6 +111,33 @@ class ModelTest(unittest.TestCase):
         found, text = under_run(program)
         self.assertEqual(count_models(found), 1)
         self.assertIn("From step 3 on", text)
+
+    @on(3)
+    def test_join_divides_as_without_a_hook(self):
+        def program():
+            models = []
+            for by_all in True, False:
+                model = DistributedDataParallel(wide_net(torch.float64))
+                with model.join(divide_by_initial_world_size=by_all):
+                    optimizer = torch.optim.SGD(model.parameters(), 0.1)
+                    models.append(train(model, optimizer, range(2 + dist.get_rank())))
+            return models
+
+        expected = program()
+        for found, of_ddp in zip(under_run(program)[0], expected, strict=True):
+            assert_same(found, of_ddp)
+
+    @on(2)
+    def test_a_process_that_has_started_its_peers_itself_runs_unchanged(self):
+        del os.environ["LOCAL_RANK"]
+        expected = ddp_program()
+        if dist.get_rank() == 0:
+            found, text = under_run(ddp_program, "--bits=2")
+            self.assertIn("not started by torchrun", text)
+        else:
+            with printed():
+                found = ddp_program()
+        assert_same(found, expected, 0)
 
     @on(4)
     def test_hsdp_gets_the_hook(self):

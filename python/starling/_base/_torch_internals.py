@@ -66,6 +66,7 @@ _NEEDS = [
     ("torch:_C", "_current_autograd_node", "reentrant checkpointing reduces gradients too early"),
     ("torch:", "_foreach_add_ _foreach_div_ _foreach_mul_ _foreach_sub_ _foreach_zero_", _FAILS),
     ("torch:", "_foreach_addcdiv_ _foreach_addcmul_ _foreach_mul _foreach_sqrt_", _FAILS),
+    ("torch:_C", "_current_graph_task_id", "join() will fail"),
     ("torch:_C", "_storage_Use_Count", "the weights may be held twice"),
     ("torch._dynamo:OptimizedModule.__init__", "_orig_mod", "compiled models cannot resume"),
     ("torch.amp:GradScaler.step", "_step_supports_amp_scaling", "an overflow stops the training"),
@@ -108,7 +109,7 @@ _NEEDS = [
     (_DDP, "_inside_ddp_forward _pre_forward _post_forward _check_reducer_finalized", _FAILS),
     (_DDP, "_get_ddp_logging_data", _FAILS),
     (f"{_DDP}.register_comm_hook", "_comm_hooks", _FAILS),
-    (f"{_DDP}._pre_forward", "_join_config _sync_buffers", _FAILS),
+    (f"{_DDP}._pre_forward", "_join_config _sync_buffers _divide_by_initial_world_size", _FAILS),
     (_DDP, _BROADCASTS_OF_DDP, "processes that are out of step may wait for the timeout"),
     ("torch.distributed.algorithms.join:Join.__init__", "_join_hooks", "join() will fail"),
     (f"{_DDP}.__init__", "bucket_bytes_cap", "a compiled model may fail"),
@@ -134,6 +135,9 @@ _FSDP_REDUCTION = "foreach_reduce"
 _HOOK_OF_HSDP = "the hook for HSDP"
 _HSDP_NEEDS = [
     (f"{_FSDP}._fsdp_collectives:{_FSDP_REDUCTION}", "fsdp_params current_stream", _HOOK_OF_HSDP),
+    (f"{_FSDP}._fsdp_state:FSDPState.__init__", "_is_root", _HOOK_OF_HSDP),
+    (f"{_FSDP}._fsdp_state:FSDPState.init", "_modules _mp_policy", _HOOK_OF_HSDP),
+    (f"{_FSDP}._fsdp_state:FSDPState", "_lazy_init", _HOOK_OF_HSDP),
     (f"{_FSDP}._fsdp_common:DDPMeshInfo.__post_init__", "replicate_process_group", _HOOK_OF_HSDP),
     (
         f"{_FSDP}._fsdp_param:FSDPParam._init_sharded_param",
@@ -332,6 +336,10 @@ def after_backward(callback: Callable[[], None]) -> None:
     torch.autograd.Variable._execution_engine.queue_callback(callback)
 
 
+def is_in_backward() -> bool:
+    return torch._C._current_graph_task_id() != -1
+
+
 def running_node() -> "torch.autograd.graph.Node | None":
     """Returns the node of a backward pass that this thread is in, if any."""
     return getattr(torch._C, "_current_autograd_node", lambda: None)()
@@ -479,6 +487,10 @@ def check_reduction_has_ended(ddp: DistributedDataParallel) -> None:
 
 def is_in_join(ddp: DistributedDataParallel) -> bool:
     return bool(ddp._join_config.enable)
+
+
+def divides_by_all_in_join(ddp: DistributedDataParallel) -> bool:
+    return bool(ddp._divide_by_initial_world_size)
 
 
 def replace_join_hook(join: "Join", hook: "JoinHook") -> None:
@@ -738,6 +750,7 @@ def require_hsdp() -> None:
 def after_fsdp_setup(callback: Callable[[torch.nn.Module], None]) -> None:
     """From now on, `callback` gets each root module of FSDP2 before its first forward pass."""
     state_class = importlib.import_module(f"{_FSDP}._fsdp_state").FSDPState
+    require_hsdp()
     lazy_init = state_class._lazy_init
 
     @functools.wraps(lazy_init)

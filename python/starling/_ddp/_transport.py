@@ -28,10 +28,10 @@ class Transport(Protocol):
         """Waits for the last operations of a backward pass."""
 
 
-def library_of(group: "dist.ProcessGroup", device: torch.device) -> str | None:
+def library_of(group: "dist.ProcessGroup", device: torch.device) -> str:
     """Returns the backend with which the group sends the tensors of `device`."""
     by_device = dict(one.split(":") for one in dist.get_backend_config(group).split(","))
-    return by_device.get(device.type)
+    return by_device.get(device.type, "")
 
 
 class GroupTransport:

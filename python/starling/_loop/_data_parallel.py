@@ -49,6 +49,11 @@ def _with_mesh_of(module: torch.nn.Module, options: Options) -> Options:
         return options
     if any(unit.has_custom_all_reduce for unit in replicated_units(module)):
         raise ConfigError("the model has a communication hook already")
+    if (stored := _device.of(module).type) != _torch_internals.fsdp_units(module)[0].device.type:
+        raise ConfigError(
+            f"the shards lie on {stored}, which is not the mesh's device. Under FSDP2's CPU "
+            'offloading, call starling.register_quantized_hook(model, bits="auto") instead'
+        )
     if torch.distributed.get_rank() == 0 and (advice := _sharding_advice.of(module)):
         print_message([advice])
     return kept
@@ -90,6 +95,7 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
     """
 
     _replicas: Replicas | None = None
+    _keeps_mesh = False
     _overlaps = False  # whether buckets are sent during the backward pass
 
     def __init__(
@@ -164,6 +170,7 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
         )
         if sharded and group is None:
             training_options = _with_mesh_of(module, training_options)
+        self._keeps_mesh = training_options.keeps_mesh
         init_sync = ddp_options.get("init_sync", True)
         is_auto_ddp = begins_as_ddp(training_options)
         if in_group is not None or is_auto_ddp:
@@ -223,6 +230,15 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
         self._syncs = syncs
         if self._replicas is not None:
             self._replicas.set_syncs(syncs)
+
+    def __getattr__(self, name: str) -> Any:
+        try:
+            return super().__getattr__(name)
+        except AttributeError:
+            # A script for FSDP2 has no wrapper, and so uses the module's own attributes.
+            if name.startswith("_") or not self._keeps_mesh:
+                raise
+            return getattr(self.module, name)
 
     def __setattr__(self, name: str, value: Any) -> None:
         if name in BUFFER_FLAGS and self._replicas is not None:

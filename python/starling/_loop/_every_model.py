@@ -14,6 +14,10 @@ from starling._loop import _closing_report, _sharding_advice
 from starling._loop._quantized_hook import Bits, HookedModel, check_bits, why_unsupported
 from starling._model._hooks import not_compiled
 
+# With one of these, all processes run this command. A program's own child processes would not.
+_OF_LAUNCHERS = "LOCAL_RANK", "SLURM_PROCID", "OMPI_COMM_WORLD_RANK"
+_NO_LAUNCHER = "its processes were not started by torchrun, srun or mpirun"
+
 
 def _is_first_process() -> bool:
     if torch.distributed.is_initialized():
@@ -29,6 +33,7 @@ class EveryModel:
         if torch.__version__ < "2.7":
             raise ConfigError(f"this command needs torch 2.7, and not {torch.__version__}")
         self._bits = bits
+        self._has_launcher = any(name in os.environ for name in _OF_LAUNCHERS)
         self._latest: HookedModel | None = None
         self._told: set[str] = set()
         self._watch_ddp()
@@ -54,7 +59,7 @@ class EveryModel:
     def _serve(self, model: torch.nn.Module) -> None:
         if advice := _sharding_advice.of(model):
             self._tell_once(advice)
-        elif problem := why_unsupported(model):
+        elif problem := why_unsupported(model, self._bits) if self._has_launcher else _NO_LAUNCHER:
             self._tell_once(f"A model runs unchanged, because {problem}.")
         else:
             self._latest = HookedModel(model, self._bits)
@@ -68,7 +73,7 @@ class EveryModel:
         """Tells what compression has saved the last model, or that there was none."""
         if self._latest is None and not self._told:
             self._tell_once(
-                "The program has run unchanged, because it has trained no model with "
+                "The program has run unchanged, because this process has trained no model with "
                 "DistributedDataParallel or fully_shard."
             )
         elif self._latest is not None and self._latest.is_first:

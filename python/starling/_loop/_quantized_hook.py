@@ -43,7 +43,7 @@ def check_bits(bits: object) -> None:
         raise ConfigError(f'bits must be 8, 4, 3, 2, 1 or "auto", not {bits!r}')
 
 
-def why_unsupported(model: torch.nn.Module) -> str:
+def why_unsupported(model: torch.nn.Module, bits: Bits) -> str:
     """Returns why the model cannot take the hook, or "". It asks no other process."""
     if isinstance(model, _torch_internals.StandInDDP):
         return 'starling.DataParallel has the hook, with method="methods/quantized_allreduce"'
@@ -52,6 +52,8 @@ def why_unsupported(model: torch.nn.Module) -> str:
             return "the hook needs every bucket, so leave out skip_all_reduce_unused_params"
         if _torch_internals.compiles_reducer(model):
             return 'the hook needs DDP\'s buckets, which "python_reducer" does not have'
+        if not hasattr(model, "reducer"):
+            return "the hook needs DDP's buckets, and all of this model's all-reduces are delayed"
         has_hook = _torch_internals.has_comm_hook(model)
         group = model.process_group
         device = _device.of(model)
@@ -66,8 +68,11 @@ def why_unsupported(model: torch.nn.Module) -> str:
         return f"the hook is for torch's DistributedDataParallel or fully_shard, not for a {kind}"
     if has_hook:
         return "the model has a communication hook already"
-    if _device.is_gpu(device) and library_of(group, device) == "gloo":
+    library = library_of(group, device)
+    if _device.is_gpu(device) and library == "gloo":
         return "on GPUs the hook needs NCCL, since gloo sends only from the host"
+    if bits == "auto" and not library.startswith(("gloo", "nccl")):
+        return f"the choice of bits needs gloo or NCCL, and not {library}"
     return ""
 
 
@@ -147,10 +152,8 @@ class HookedModel:
 
     def _connect_hosts(self) -> _Link:
         hosts = HostGroup([rank for replica in self._replicas for rank in replica], self._device)
-        # All shards take the first one's view.
-        nodes = hosts.gather_objects(self._placements[self._group].node_of_rank)[
-            self._replicas[0][0]
-        ]
+        views = hosts.gather_objects(self._placements[self._group].node_of_rank)
+        nodes = views[self._replicas[0][0]]  # All shards take the first one's.
         is_on_one_machine = len(set(nodes)) == 1
         report = StageReport(len(nodes), None, self.is_first, is_on_one_machine)
         if not is_on_one_machine:
@@ -180,6 +183,19 @@ class HookedModel:
             if stage is not None:
                 self._begin(stage)
         self._passes += 1
+        model = self._model()
+        if isinstance(model, DistributedDataParallel) and _torch_internals.is_in_join(model):
+            self._follow_join(model)
+
+    def _follow_join(self, model: DistributedDataParallel) -> None:
+        """Divides as DDP would without a hook, if only processes with batches are to count."""
+        count = self._group.size()
+        if not _torch_internals.divides_by_all_in_join(model):
+            active = torch.tensor([int(_torch_internals.is_in_backward())], device=self._device)
+            dist.all_reduce(active, group=self._group)
+            count = int(active)
+        for hook in self._hooks:
+            hook.set_divisor(count)
 
     def _stay_exact(self) -> None:
         """Leaves the choice for good, because a graph's replays skip what the host decides."""
@@ -258,6 +274,6 @@ def register_quantized_hook(model: torch.nn.Module, bits: Bits = 4, seed: int = 
         seed: That of the random rotations. It must be equal in all processes.
     """
     check_bits(bits)
-    if problem := why_unsupported(model):
+    if problem := why_unsupported(model, bits):
         raise ConfigError(problem)
     HookedModel(model, bits, seed).connect()

@@ -37,7 +37,7 @@ _SMALLEST_BUCKET_MB = 1  # DDP's first one
 _LARGEST_BUCKET_MB = 25  # DDP's others
 
 
-def _bucket_mb_between_hosts(model_bytes: int) -> float:
+def bucket_mb_between_hosts(model_bytes: int) -> float:
     """Returns a size at which gloo can send most buckets during the backward pass."""
     return min(max(model_bytes / 2**20 / _BUCKETS, _SMALLEST_BUCKET_MB), _LARGEST_BUCKET_MB)
 
@@ -163,7 +163,7 @@ class Stages:
         if self.is_on_one_machine or wrapper.base.comm.orders_streams:
             return {}
         trained = [one for one in wrapper.replicas.parameters if one.requires_grad]
-        return {"bucket_cap_mb": _bucket_mb_between_hosts(sum(one.nbytes for one in trained))}
+        return {"bucket_cap_mb": bucket_mb_between_hosts(sum(one.nbytes for one in trained))}
 
     def _connect_job(self, wrapper: Wrapper) -> None:
         replicas, base = wrapper
