@@ -1,6 +1,7 @@
 #include "experiments/prediction/auto_advice.h"
 
 #include <algorithm>
+#include <numeric>
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
@@ -27,6 +28,8 @@ namespace {
 
 constexpr char kRecipeOfAuto[] = "methods/slow_link";
 constexpr int kTextColumn = 11;
+constexpr int64_t kSideOfLargeMatrix = 1024;
+constexpr int kUnitsOfFsdp = 32;  // the blocks of a transformer of several billion parameters
 
 // Every complete profile has `loop`, with its defaults.
 bool IsFromScript(const ModelProfile& model) { return model.loop().tensor_size() > 0; }
@@ -73,11 +76,15 @@ absl::StatusOr<LocalSteps> LocalStepsOfRecipe(const Experiment& recipe) {
 absl::StatusOr<ModelSize> SizeOfPlannedModel(const PlannedJob& planned, const Experiment& recipe) {
   ASSIGN_OR_RETURN(const auto compressor,
                    Registry<Compressor>::Global().Create(recipe.mixing().compressor(), {}));
+  TensorInfo matrix;
+  matrix.shape = {kSideOfLargeMatrix, kSideOfLargeMatrix};
+  const Layout layout =
+      planned.layout.tensors.empty() ? MakeLayout({matrix}, INT64_MAX, 4) : planned.layout;
   double message_bytes = 0;
-  for (const TensorInfo& tensor : planned.layout.tensors) {
+  for (const TensorInfo& tensor : layout.tensors) {
     message_bytes += static_cast<double>(compressor->Bytes(tensor, planned.dtype));
   }
-  const double bytes_per_parameter = message_bytes / static_cast<double>(planned.layout.size);
+  const double bytes_per_parameter = message_bytes / static_cast<double>(layout.size);
   ModelSize size;
   size.item_bytes = static_cast<double>(SizeOf(planned.dtype));
   size.parameters = 1e6 * ModelMb(planned.model) / size.item_bytes;
@@ -118,6 +125,36 @@ JobMeasurement MeasurementOfPlannedJob(const PlannedJob& planned) {
   return job;
 }
 
+// Returns the job as HSDP's hook measures it. Each machine is a worker, and each of its `shards`
+// sends its part of the gradients, unit by unit, over its part of the link.
+JobMeasurement ByReplica(const JobMeasurement& job, int shards, double backward_share) {
+  JobMeasurement replicas = job;
+  const size_t machines = job.step_ms.size() / shards;
+  replicas.step_ms.assign(machines, 0);
+  for (size_t worker = 0; worker < job.step_ms.size(); ++worker) {
+    double& of_machine = replicas.step_ms[job.node[worker]];
+    of_machine = std::max(of_machine, job.step_ms[worker]);
+  }
+  replicas.may_idle.assign(machines, false);
+  replicas.node.resize(machines);
+  std::iota(replicas.node.begin(), replicas.node.end(), 0);
+  replicas.model_mb /= shards;
+  replicas.ms_per_mb *= shards;
+  replicas.SetBuckets(std::vector<double>(kUnitsOfFsdp, 1));
+  replicas.may_merge_buckets = false;
+  replicas.overlap_share = backward_share * (1 - replicas.last_bucket_share);
+  return replicas;
+}
+
+// FSDP2 gathers the weights twice and scatters the gradients once, beside both passes. Each of
+// these is half of a ring all-reduce over all workers.
+MethodPrediction PredictWithoutReplicas(JobMeasurement replicas, int workers) {
+  const auto machines = static_cast<double>(replicas.step_ms.size());
+  const double time_share = 1.5 * (1 - 1.0 / workers) / (1 - 1 / machines);
+  replicas.overlap_share = 1 - replicas.last_bucket_share;
+  return AllReduceCandidate("FSDP2 across the machines", time_share, 0)(replicas);
+}
+
 AutoCandidate AsAutoCandidate(const MethodPrediction& prediction) {
   AutoCandidate candidate;
   candidate.method = prediction.method;
@@ -131,6 +168,12 @@ AutoCandidate AsAutoCandidate(const MethodPrediction& prediction) {
 std::string AutoVerdict(const AutoAdvice& advice) {
   const AutoCandidate& chosen = advice.candidates[advice.chosen];
   if (advice.candidates.size() == 1) return "It stays with exact all-reduce on one machine.";
+  if (advice.chosen == 0 && advice.without_replicas) {
+    return absl::StrFormat(
+        "It stays with exact all-reduce, because fewer bits should not reach a loss %.0f %% "
+        "sooner.",
+        100 * (1 - kMostTimeOfNarrower));
+  }
   if (advice.chosen == 0) {
     return absl::StrFormat(
         "It stays with exact all-reduce, because no other width should reach a loss %.0f %% "
@@ -143,9 +186,15 @@ std::string AutoVerdict(const AutoAdvice& advice) {
 }
 
 std::string AutoAssumptions(const PlannedJob& planned, const AutoAdvice& advice) {
-  std::string text =
-      "auto goes by the expected time to a loss, and has only these candidates. A speed-up is over "
-      "one worker alone, and is estimated from runs of small models.";
+  std::string text = absl::StrCat(
+      "auto goes by the expected time to a loss, and has only these candidates. A speed-up is "
+      "over ",
+      planned.is_sharded ? "one machine" : "one worker",
+      " alone, and is estimated from runs of small models.");
+  if (planned.is_sharded) {
+    absl::StrAppend(&text, " The model is taken to have ", kUnitsOfFsdp,
+                    " equal units, and a step's time includes the collectives inside a machine.");
+  }
   const auto is_extrapolated = [](const AutoCandidate& one) { return one.is_extrapolated; };
   if (std::any_of(advice.candidates.begin(), advice.candidates.end(), is_extrapolated)) {
     absl::StrAppend(&text, " Those had up to ", kMostMeasuredWorkers,
@@ -155,8 +204,10 @@ std::string AutoAssumptions(const PlannedJob& planned, const AutoAdvice& advice)
     absl::StrAppend(&text, " The run is taken to have ", planned.run_steps,
                     " steps (--target_steps).");
   }
-  if (!IsFromScript(planned.model)) {
-    absl::StrAppend(&text, " The script is taken to train on GPUs.",
+  if (IsFromScript(planned.model)) return text;
+  absl::StrAppend(&text, " The script is taken to train on GPUs.");
+  if (!planned.is_sharded) {
+    absl::StrAppend(&text,
                     " The ranking of topologies is for `starling train`, which has no auto.");
   }
   return text;
@@ -175,17 +226,31 @@ Json AutoCandidateJson(const AutoCandidate& candidate) {
 absl::StatusOr<AutoAdvice> AdviseOnAuto(const PlannedJob& planned) {
   const double step_ms = ComputeMs(planned.model, planned.workers) + planned.model.update_ms();
   if (step_ms <= 0) return absl::InvalidArgumentError("a step takes no time; say --compute_ms");
-  if (ModelMb(planned.model) <= 0 || planned.layout.size == 0) {
+  if (ModelMb(planned.model) <= 0) {
     return absl::InvalidArgumentError("the model has no parameters; say --model_bytes");
   }
   ASSIGN_OR_RETURN(const Experiment recipe, MethodOfAuto());
-  ASSIGN_OR_RETURN(const LocalSteps steps, LocalStepsOfRecipe(recipe));
-  ASSIGN_OR_RETURN(const ModelSize size, SizeOfPlannedModel(planned, recipe));
-  const JobMeasurement job = MeasurementOfPlannedJob(planned);
-  const MethodChoice choice = ChooseMethod(job, CandidatesOfAuto(job, size, steps));
+  ASSIGN_OR_RETURN(std::optional<LocalSteps> steps, LocalStepsOfRecipe(recipe));
+  ASSIGN_OR_RETURN(ModelSize size, SizeOfPlannedModel(planned, recipe));
+  JobMeasurement job = MeasurementOfPlannedJob(planned);
   AutoAdvice advice;
-  advice.chosen = choice.chosen;
   advice.steps_to_send = job.model_mb * job.ms_per_mb / step_ms;
+  if (planned.is_sharded) {
+    const int shards = std::min(planned.workers, planned.cluster.workers_per_node());
+    if (planned.workers % shards != 0) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          "HSDP needs equal machines, and ", planned.workers, " is no multiple of ", shards));
+    }
+    job = ByReplica(job, shards, 1 - planned.model.forward_share());
+    size.parameters /= shards;
+    size.message_mb /= shards;
+    steps.reset();
+    if (shards < planned.workers) {
+      advice.without_replicas = AsAutoCandidate(PredictWithoutReplicas(job, planned.workers));
+    }
+  }
+  const MethodChoice choice = ChooseMethod(job, CandidatesOfAuto(job, size, steps));
+  advice.chosen = choice.chosen;
   for (const MethodPrediction& prediction : choice.predictions) {
     advice.candidates.push_back(AsAutoCandidate(prediction));
   }
@@ -195,11 +260,14 @@ absl::StatusOr<AutoAdvice> AdviseOnAuto(const PlannedJob& planned) {
 std::string AutoAdviceText(const PlannedJob& planned, const AutoAdvice& advice) {
   std::string text =
       absl::StrFormat("%-32s%12s%10s\n", "method=\"auto\" in a script", "ms per step", "speed-up");
-  for (const AutoCandidate& candidate : advice.candidates) {
-    std::string label = candidate.method;
+  const auto add_row = [&text](std::string label, const AutoCandidate& candidate) {
     if (candidate.interval) absl::StrAppend(&label, ", interval ", *candidate.interval);
     absl::StrAppendFormat(&text, "%-32s%12.1f%10.2f%s\n", label, candidate.step_ms,
                           candidate.speedup, candidate.is_extrapolated ? "   extrapolated" : "");
+  };
+  if (advice.without_replicas) add_row(advice.without_replicas->method, *advice.without_replicas);
+  for (const AutoCandidate& candidate : advice.candidates) {
+    add_row(absl::StrCat(planned.is_sharded ? "HSDP, " : "", candidate.method), candidate);
   }
   const std::string link =
       absl::StrFormat("Sending the model takes as long as %.2f steps.", advice.steps_to_send);
@@ -212,6 +280,8 @@ std::string AutoAdviceText(const PlannedJob& planned, const AutoAdvice& advice) 
 std::string AutoAdviceJson(const AutoAdvice& advice) {
   Json json = AutoCandidateJson(advice.candidates[advice.chosen]);
   json["steps_to_send"] = advice.steps_to_send;
+  if (advice.without_replicas)
+    json["without_replicas"] = AutoCandidateJson(*advice.without_replicas);
   for (const AutoCandidate& candidate : advice.candidates) {
     json["candidates"].push_back(AutoCandidateJson(candidate));
   }

@@ -20,9 +20,12 @@ struct PlannedJob {
   ClusterSpec cluster;  // complete
   ModelProfile model;   // complete; one that is not from a script is taken to train on GPUs
   int workers = 1;
-  Layout layout;  // of the tensors, from which the size of a compressed message follows
+  // The size of a compressed message follows from its tensors. Without any, they are large
+  // matrices.
+  Layout layout;
   DType dtype = DType::kF32;
-  int64_t run_steps = 0;  // 0 if unknown
+  int64_t run_steps = 0;    // 0 if unknown
+  bool is_sharded = false;  // by HSDP, with a replica in each machine
 };
 
 // A MethodPrediction of the chooser.
@@ -38,6 +41,8 @@ struct AutoAdvice {
   std::vector<AutoCandidate> candidates;  // exact all-reduce first
   int chosen = 0;
   double steps_to_send = 0;  // the model, at the rate that an all-reduce reaches
+  // Of a sharded job on several machines: FSDP2 over all workers, which is none of auto's choices.
+  std::optional<AutoCandidate> without_replicas;
 };
 
 // Fails if this program lacks the recipe's algorithm or compressor, or if a step takes no time.
@@ -47,7 +52,8 @@ absl::StatusOr<AutoAdvice> AdviseOnAuto(const PlannedJob& planned);
 std::string AutoAdviceText(const PlannedJob& planned, const AutoAdvice& advice);
 
 // {"method":..,"interval":..,"step_ms":..,"speedup":..,"extrapolated":..,"steps_to_send":..,
-// "candidates":[..]}, in which each candidate has the first five keys.
+// "candidates":[..]}, in which each candidate has the first five keys. So does
+// "without_replicas", if there is such a prediction.
 std::string AutoAdviceJson(const AutoAdvice& advice);
 
 }  // namespace starling

@@ -55,6 +55,41 @@ std::string TextFor(const PlannedJob& planned) {
   return AutoAdviceText(planned, AdviceFor(planned));
 }
 
+TEST(AutoAdvice, AModelOfWhichOnlyTheSizeIsKnownCompressesLikeMatrices) {
+  PlannedJob planned = MachinesAt(4, 8, 0.1);
+  const AutoAdvice of_matrix = AdviceFor(planned);
+  planned.layout = Layout();
+  const AutoAdvice advice = AdviceFor(planned);
+  for (size_t i = 0; i < advice.candidates.size(); ++i) {
+    EXPECT_NEAR(advice.candidates[i].step_ms / of_matrix.candidates[i].step_ms, 1, 0.02);
+  }
+}
+
+PlannedJob ShardedAt(int machines, int gpus, double gbps) {
+  PlannedJob planned = MachinesAt(machines, gpus, gbps);
+  planned.is_sharded = true;
+  return planned;
+}
+
+TEST(AutoAdvice, AShardedJobOnASlowLinkTakesTheTimeOfItsBytes) {
+  const AutoAdvice advice = AdviceFor(ShardedAt(4, 8, 0.1));
+  const double model_ms = advice.steps_to_send * 200;
+  ASSERT_TRUE(advice.without_replicas);
+  EXPECT_NEAR(advice.without_replicas->step_ms / model_ms, 3 * 31.0 / 32, 0.01);
+  EXPECT_NEAR(advice.candidates[0].step_ms / model_ms, 2 * 3.0 / 4, 0.01);
+  EXPECT_NEAR(advice.candidates[1].step_ms / model_ms, 3.0 / 4, 0.01);
+  EXPECT_EQ(advice.candidates[advice.chosen].method, "all-reduce in 2 bits");
+  EXPECT_FALSE(advice.candidates.back().interval);
+}
+
+TEST(AutoAdvice, AShardedJobStaysExactOnAFastLinkOrOneMachine) {
+  EXPECT_THAT(TextFor(ShardedAt(4, 8, 400)), HasSubstr("It stays with exact all-reduce"));
+  EXPECT_THAT(TextFor(ShardedAt(1, 8, 1)), Not(HasSubstr("FSDP2")));
+  PlannedJob unequal = ShardedAt(2, 8, 1);
+  unequal.workers = 12;
+  EXPECT_THAT(AdviseOnAuto(unequal).status().message(), HasSubstr("12 is no multiple of 8"));
+}
+
 TEST(AutoAdvice, IsWhatTheChooserMakesOfTheSameMeasurement) {
   JobMeasurement job;
   job.step_ms.assign(4, 200);

@@ -25,12 +25,14 @@ struct AdviseOptions {
   PredictionInputOptions input;
   int64_t target_steps = 10000;
   bool only_auto = false;
+  bool is_sharded = false;
   bool json = false;
 
   void AddTo(Flags* flags) {
     input.AddTo(flags);
     flags->Add("target_steps", &target_steps, "steps in which All-Reduce reaches the target");
     flags->Add("auto", &only_auto, "print only what method=\"auto\" would choose in a script");
+    flags->Add("sharded", &is_sharded, "as --auto, for HSDP with a replica in each machine");
     flags->Add("json", &json, "print JSON");
   }
 };
@@ -46,14 +48,15 @@ absl::StatusOr<PlannedJob> PlannedJobOf(const PredictionInput& input, int64_t ru
   if (loop.tensor_size() > 0) {
     ASSIGN_OR_RETURN(planned.layout, LayoutOfLoop(loop));
   } else {
-    planned.layout = input.layout.tensors.empty() ? LayoutOf(input.model) : input.layout;
+    planned.layout = input.layout;
   }
   return planned;
 }
 
 absl::StatusOr<std::string> ChoiceOfAuto(const AdviseOptions& options,
                                          const PredictionInput& input) {
-  ASSIGN_OR_RETURN(const PlannedJob planned, PlannedJobOf(input, options.target_steps));
+  ASSIGN_OR_RETURN(PlannedJob planned, PlannedJobOf(input, options.target_steps));
+  planned.is_sharded = options.is_sharded;
   ASSIGN_OR_RETURN(const AutoAdvice advice, AdviseOnAuto(planned));
   return options.json ? AutoAdviceJson(advice) : AutoAdviceText(planned, advice);
 }
@@ -92,7 +95,7 @@ absl::StatusOr<int> PrintAdvice(const AdviseOptions& options, const Call& call) 
   const bool is_pipeline = input.config.pipeline().stages() > 1;
   const auto unchecked = BeyondCheckedRange(input.cluster, input.workers, is_pipeline);
   input.notes.insert(input.notes.end(), unchecked.begin(), unchecked.end());
-  if (options.only_auto) return PrintOnlyChoiceOfAuto(options, input);
+  if (options.only_auto || options.is_sharded) return PrintOnlyChoiceOfAuto(options, input);
   if (options.json) {
     for (const auto& notes : {WhatPredictionsLeaveOut(input.config), unchecked}) {
       for (const std::string& note : notes) std::fprintf(stderr, "note: %s\n", note.c_str());
