@@ -189,7 +189,8 @@ class DocsTest(unittest.TestCase):
     def test_verbs_and_flags_exist(self):
         helps = {}
         for page, verb, arguments in commands(PAGES + READMES):
-            if verb in ("build", "examples"):  # Only an installation has them (tools/wheel/wheel_test.py).
+            # Only an installation has these (tools/wheel/wheel_test.py).
+            if verb in ("build", "examples", "run"):
                 continue
             with self.subTest(page, verb=verb, arguments=arguments):
                 if verb not in helps:

@@ -39,6 +39,7 @@ class GroupTransport:
 
     def __init__(self, group: "dist.ProcessGroup", device: torch.device) -> None:
         self.group = group
+        self._device = device
         self._is_gloo = library_of(group, device) == "gloo"
         self._ranks = dist.get_process_group_ranks(group)
         self._handles = itertools.count()
@@ -54,6 +55,18 @@ class GroupTransport:
             [(rank, _device.view(buffer)) for rank, buffer in messages]
             for messages in (receives, sends)
         )
+        return self._exchange(outgoing, incoming)
+
+    def warm_up(self, peers: list[int]) -> None:
+        """Opens NCCL's connections to `peers` while the GPU has room. It is a collective call."""
+        if peers and not self._is_gloo:
+            outgoing, *incoming = torch.zeros(len(peers) + 1, device=self._device).split(1)
+            sends = [(peer, outgoing) for peer in peers]
+            self.wait_in_step(self._exchange(sends, [*zip(peers, incoming, strict=True)]))
+
+    def _exchange(
+        self, outgoing: list[tuple[int, torch.Tensor]], incoming: list[tuple[int, torch.Tensor]]
+    ) -> int:
         if self._is_gloo:
             return self._register(_gloo_threads.post(self.group, incoming, outgoing, _TAG))
         operations = [

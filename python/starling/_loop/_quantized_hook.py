@@ -20,7 +20,7 @@ from starling._ddp._compression_meter import Compression, CompressionMeter
 from starling._ddp._ddp_adapter import DdpAdapter
 from starling._ddp._hook import GradientHook
 from starling._ddp._hsdp_adapter import HsdpAdapter, replicated_units
-from starling._ddp._quantized import RankPlacement, needs_exact_gradients
+from starling._ddp._quantized import RankPlacement, needs_exact_gradients, peers_of
 from starling._ddp._transport import GroupTransport, library_of
 from starling._loop._tuner import AllReduceTuner, AutoJob
 from starling._method.plan._stages import WIDTHS, Method, Stage
@@ -146,6 +146,8 @@ class HookedModel:
                 )
             nodes = _nodes.index_by_rank(_nodes.ranks_by_node(dict(enumerate(locations))))
             self._placements[group] = RankPlacement(group.rank(), nodes, self._device)
+            if len(set(nodes)) > 1:
+                GroupTransport(group, self._device).warm_up(peers_of(group.rank(), nodes))
         if self._bits == "auto" and len(self._replicas) > 1:
             self._link = self._connect_hosts()
         self._begin(self.current)

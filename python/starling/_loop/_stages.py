@@ -21,6 +21,7 @@ from starling._ddp._compression_meter import Compression, CompressionMeter
 from starling._ddp._hook import GradientHook
 from starling._ddp._quantized import RankPlacement, needs_exact_gradients, peers_of
 from starling._ddp._replicas import Replicas
+from starling._ddp._transport import GroupTransport
 from starling._loop._tuner import AllReduceTuner, AutoJob
 from starling._method.engine._session import Session
 from starling._method.engine._state_placement import StateSize, has_room_on_gpu
@@ -86,7 +87,7 @@ class Stages:
         self._connect_job(wrapper)
         if self._device.type != "cpu" and asked.is_auto and not self.is_on_one_machine:
             self._try_kernels()
-        if not (self.is_on_one_machine or self._is_sharded):
+        if not self.is_on_one_machine:
             self._open_connections()
         is_open = self._recorded is None and not self.is_on_one_machine and workers > 1
         self._is_link_very_slow = is_open and self._takes_too_long()
@@ -119,8 +120,17 @@ class Stages:
 
     def _open_connections(self) -> None:
         """Opens NCCL's for quantized messages while the GPU has room. It is a collective call."""
+        for group in dict.fromkeys(self.wrappers[0].replicas.hooks.values()):
+            rank, machines, _ = self._placement_in(group)
+            if self._is_sharded:
+                GroupTransport(group, self._device).warm_up(peers_of(rank, machines))
+            else:
+                self.base.comm.warm_up(peers_of(rank, machines), 0)
+
+    def _placement_in(self, group: "dist.ProcessGroup") -> RankPlacement:
         machine_of_rank = _nodes.index_by_rank(self._layout.machines)
-        self.base.comm.warm_up(peers_of(dist.get_rank(), machine_of_rank), 0)
+        machines = [machine_of_rank[rank] for rank in dist.get_process_group_ranks(group)]
+        return RankPlacement(group.rank(), machines, self._device)
 
     def _try_kernels(self) -> None:
         """Loads them before the first exchange. It is a collective call."""
@@ -194,15 +204,13 @@ class Stages:
             hook: group for one in self.wrappers for hook, group in one.replicas.hooks.items()
         }
         self.hooks = [*groups]
-        machine_of_rank = _nodes.index_by_rank(self._layout.machines)
+        placements = {group: self._placement_in(group) for group in set(groups.values())}
         stage = self.current
         if stage.method is Method.QUANTIZED and not self._may_quantize:
             stage = Stage(stage.at_step, Method.EXACT)
         for hook, group in groups.items():
             self._compression[hook.compression] = None
-            machines = [machine_of_rank[rank] for rank in dist.get_process_group_ranks(group)]
-            placement = RankPlacement(group.rank(), machines, self._device)
-            hook.set_stage(stage, placement, self.base.facts.seed)
+            hook.set_stage(stage, placements[group], self.base.facts.seed)
         self._advise_on_zero()
         self._restart_tuner()
 

@@ -211,7 +211,10 @@ class SynchronousTraining:
         return self._loaded is not None
 
     def is_change_due(self, may_communicate: bool) -> bool:
-        """Settles what a start or a load has left open, where all processes are sure to call it."""
+        """Returns whether to switch to local steps.
+
+        After a load, or with `may_communicate`, it may run a barrier, so all ranks must call it.
+        """
         stages = self.stages
         if self._stepping is not None:  # The forward pass is that of a closure.
             return False
