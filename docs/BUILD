@@ -68,6 +68,7 @@ filegroup(
         "compression.md",
         "data_parallel.md",
         "frameworks.md",
+        "hsdp.md",
         "local_sgd.md",
         "paper_method.md",
         "paper_experiments.md",
