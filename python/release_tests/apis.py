@@ -95,6 +95,17 @@ def wrap(api: str, model: Any, optimizer: Any, method: str, **options: Any) -> L
     return Loop(model, own, own)
 
 
+def off_ddp(api: str, method: str) -> dict[str, str]:
+    """Returns the options with which the engine makes plain all-reduce, beyond DDP's rules."""
+    return {"group": "process"} if (api, method) == ("DataParallel", "allreduce") else {}
+
+
+def with_unused(api: str, method: str) -> dict[str, bool]:
+    """Returns the option that DDP needs for a model with unused parameters, where it runs."""
+    is_ddp = (api, method) == ("DataParallel", "allreduce")
+    return {"find_unused_parameters": True} if is_ddp else {}
+
+
 class Muon(torch.optim.SGD):
     """Passes for that optimizer, and also takes tensors that are no matrices."""
 

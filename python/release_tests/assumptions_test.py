@@ -11,7 +11,7 @@ import warnings
 import starling
 import torch
 import torch.distributed as dist
-from apis import APIS, EVERY, METHODS, Sharing, adamw, started, told, wrap
+from apis import APIS, EVERY, METHODS, Sharing, adamw, off_ddp, started, told, wrap
 from starling._loop import _trainings
 from torch import nn
 from workers import assert_same, flat, loss, mean, net, on, train
@@ -314,11 +314,13 @@ class AllReduceTest(unittest.TestCase):
         for api, dtype in itertools.product(APIS, [torch.bfloat16, torch.float16]):
             narrow, wide = run(api, dtype), run(api, dtype, set={"mixing.precision": "F32"})
             assert_same(narrow.model, run("plain", dtype).model, 0)
-            self.assertEqual(2 * narrow.api.bytes_sent, wide.api.bytes_sent)
+            engine = run(api, dtype, **off_ddp(api, "allreduce"))  # It pads its buffer.
+            self.assertEqual(2 * engine.api.bytes_sent, wide.api.bytes_sent)
+            self.assertLessEqual(narrow.api.bytes_sent, engine.api.bytes_sent)
             narrow.optimizer.load_state_dict(wide.optimizer.state_dict())
         with told("mixing.precision"):
             mixed = nn.Sequential(nn.Linear(256, 256).bfloat16(), nn.LayerNorm(256))
-            starling.DataParallel(mixed, **METHODS["allreduce"])
+            starling.DataParallel(mixed, group="process", **METHODS["allreduce"])
 
     @on(2)
     def test_compiled_graphs_are_cut_where_buckets_can_leave(self):
@@ -326,7 +328,7 @@ class AllReduceTest(unittest.TestCase):
             found = []
             torch.compiler.reset()
             model = nn.Sequential(*(nn.Linear(512, 512) for _ in range(3)))
-            loop = wrap(api, model, adamw(model), method, bucket_cap_mb=1)
+            loop = wrap(api, model, adamw(model), method, bucket_cap_mb=1, group="process")
             compiled = torch.compile(loop.model, backend=lambda graph, _: found.append(1) or graph)
             compiled(torch.ones(1, 512)).sum().backward()
             return len(found)
@@ -337,7 +339,7 @@ class AllReduceTest(unittest.TestCase):
     def test_a_backward_pass_in_pieces_is_told_and_the_remedy_works(self):
         def chunked(api, quiet):
             model = net()
-            loop = wrap(api, model, adamw(model), "allreduce")
+            loop = wrap(api, model, adamw(model), "allreduce", **off_ddp(api, "allreduce"))
             model.forward = lambda x: model[:3](x)
             hidden = loop.model(torch.ones(4, 5).double() * dist.get_rank())
             cut = hidden.detach().requires_grad_()
@@ -358,16 +360,20 @@ class AllReduceTest(unittest.TestCase):
 
     @on(2)
     def test_what_only_ddp_does_is_refused_by_name(self):
-        model = starling.DataParallel(nn.Embedding(4, 2, sparse=True), **METHODS["allreduce"])
+        engine = {"group": "process", **METHODS["allreduce"]}
+        model = starling.DataParallel(nn.Embedding(4, 2, sparse=True), **engine)
         model(torch.tensor([1])).sum().backward()
         with self.assertRaisesRegex(starling.ConfigError, "SparseAdam is not supported"):
             torch.optim.SparseAdam(model.parameters()).step()
-        layer, x = nn.Linear(2, 2), torch.ones(2, requires_grad=True)
-        starling.DataParallel(layer, static_graph=True, **METHODS["allreduce"])(x)
+        layer = nn.Linear(2, 2)
+        x = torch.ones(2, requires_grad=True)
+        optimizer = adamw(layer)
+        starling.DataParallel(layer, static_graph=True, **engine)(x)
         for _ in range(2):
             x = torch.utils.checkpoint.checkpoint(layer, x, use_reentrant=True)
         with self.assertRaisesRegex(starling.RunError, "static_graph"):
             x.sum().backward()
+        self.assertFalse(optimizer.state)
 
 
 if __name__ == "__main__":

@@ -99,7 +99,7 @@ class ByNameTest(unittest.TestCase):
         for saver in ByName, Flattened:
             whole = job(saver, "plain", False, "methods/allreduce")
             self.assert_resumed(whole, job(saver, "plain", True, "methods/allreduce"))
-            with told("goes on at step 9"):
+            with told("the checkpoint is of all-reduce"):
                 self.assertEqual(job(saver, "plain", True)[0], whole[0][9:])
 
     def test_sharded_sites_resume_exactly(self):

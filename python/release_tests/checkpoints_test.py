@@ -12,7 +12,7 @@ import starling
 import torch
 import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
-from apis import APIS, Centred, Loop, adamw, told, wrap
+from apis import APIS, Centred, Loop, adamw, off_ddp, told, wrap
 from starling._checkpoints._saved_state import without_record
 from starling._model import _parameters
 from torch.distributed.checkpoint.default_planner import create_default_local_load_plan
@@ -322,7 +322,9 @@ class DistributedCheckpointTest(unittest.TestCase):
 
             def start(seed, api=api, method=method, shards=shards, make=make):
                 model = fully_shard(net(seed), mesh=mesh) if shards else net(seed)
-                return wrap(api, model, make(model), method, group=mesh if shards else None)
+                # DDP's first pass has other buckets, and so adds four gradients in another order.
+                options = {"group": mesh} if shards else off_ddp(api, method)
+                return wrap(api, model, make(model), method, **options)
 
             wanted, first, second = whole(train(*start(0)[:2])), start(0), start(5)
             train(*first[:2], range(4)).zero_grad()

@@ -10,7 +10,7 @@ import unittest
 import starling
 import torch
 import torch.distributed as dist
-from apis import APIS, EVERY, METHODS, Centred, Sharing, adamw, started, told, wrap
+from apis import APIS, EVERY, METHODS, Centred, Sharing, adamw, started, told, with_unused, wrap
 from starling._stored import _moved
 from torch import nn
 from torch.nn.parallel import DistributedDataParallel
@@ -94,7 +94,7 @@ class ModuleTest(unittest.TestCase):
             with self.assertRaisesRegex(starling.ConfigError, words):
                 started("DataParallel", "diloco", **options)
         with self.assertRaisesRegex(starling.ConfigError, "powersgd"):
-            loop.model.register_comm_hook(None, print)
+            own.register_comm_hook(None, print)
 
     @on(2)
     def test_buffers_that_ddp_ignores_stay_local(self):
@@ -122,9 +122,33 @@ class ModuleTest(unittest.TestCase):
         assert_same(*models)
         loop = started("DataParallel", "allreduce")
         train(*loop[:2], range(2))
-        self.assertNotIn("starling", loop.optimizer.state_dict()["param_groups"][0])
         if dist.get_rank() == 0:
             loss(loop.model.module, 0).backward()
+
+    @on(4)
+    def test_every_spelling_of_allreduce_is_ddp_and_only_some_arguments_keep_the_engine(self):
+        pair, _ = dist.new_subgroups(2)
+        wanted = train(*started("plain", "allreduce")[:2])
+        for options, is_ddp in [
+            ({"method": "allreduce"}, True),
+            ({"method": {"algorithm": "allreduce"}, "set": {"seed": 3}}, True),
+            ({"method": "allreduce", "group": pair}, True),
+            ({"method": "allreduce", "group": "node"}, True),
+            ({"method": "allreduce", "group": "process"}, False),
+            ({"method": "allreduce", "deterministic": True}, False),
+        ]:
+            model = starling.DataParallel(net(), **options)
+            assert_same(train(model, adamw(model)), wanted, 1e-10)
+            self.assertEqual(model._trainings.first is None, is_ddp, options)
+
+    @on(2)
+    def test_on_the_engine_the_first_backward_pass_leaves_the_mean_too(self):
+        gradients = []
+        for api, options in ("plain", {}), ("DataParallel", {"deterministic": True}):
+            loop = started(api, "allreduce", **options)
+            loss(loop.model, 0).backward()
+            gradients.append(torch.cat([one.grad.flatten() for one in loop.model.parameters()]))
+        assert_same(*gradients)
 
     @on(2)
     def test_a_gan_with_two_wrappers_and_a_loss_with_parameters(self):
@@ -235,7 +259,7 @@ def random_loop(seed, api, method):
         optimizer = rule(model.parameters(), lr=0.02, eps=1e-3, weight_decay=0.1)
         schedule = torch.optim.lr_scheduler.ExponentialLR(optimizer, 0.9) if is_early else None
         options = {} if api == "plain" else {"set": {**METHODS[method].get("set", {}), **small}}
-        loop = wrap(api, model, optimizer, method, **options)
+        loop = wrap(api, model, optimizer, method, **options, **with_unused(api, method))
         if is_held and api == "DataParallel":
             loop = loop._replace(optimizer=Sharing(optimizer))
         schedule = schedule or torch.optim.lr_scheduler.ExponentialLR(loop.optimizer, 0.9)

@@ -10,7 +10,7 @@ import numpy
 import starling
 import torch
 import torch.distributed as dist
-from apis import APIS, METHODS, adamw, wrap
+from apis import APIS, METHODS, adamw, off_ddp, wrap
 from torch import nn
 from torch.utils.checkpoint import checkpoint
 from workers import assert_same, flat, loss, mean, net, on, train
@@ -70,7 +70,7 @@ class GradientsTest(unittest.TestCase):
     def test_reentrant_checkpoints_of_layers_that_are_skipped_at_random(self):
         def script(api, method):
             model = LayerDrop(checkpoints=api != "plain")
-            return train(*loop_of(api, model, method)[:2])
+            return train(*loop_of(api, model, method, **off_ddp(api, method))[:2])
 
         assert_as_plain(script)
 
@@ -118,7 +118,8 @@ class GradientsTest(unittest.TestCase):
     def test_gradients_may_be_detached_in_place(self):
         def script(api, method):
             model = net()
-            loop = loop_of(api, model, method)
+            options = {"gradient_as_bucket_view": False} if api == "DataParallel" else {}
+            loop = loop_of(api, model, method, **options)
             for step in range(7):
                 loss(loop.model, step).backward()
                 loop.optimizer.step()
@@ -234,6 +235,7 @@ class JobTest(unittest.TestCase):
         dist.init_process_group("gloo", f"file://{os.getcwd()}/second", limit, 2, rank)
         backend = starling.node_group()._get_backend(torch.device("cpu"))
         self.assertEqual(backend.options._timeout, limit)
+        dist.barrier()  # The other process may still be connecting.
 
     @on(4)
     def test_the_store_does_not_grow_with_mixings_and_averages(self):

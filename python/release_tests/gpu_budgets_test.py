@@ -106,9 +106,9 @@ class BudgetsTest(unittest.TestCase):
         alone = self.alone()
         ddp = nn.parallel.DistributedDataParallel(Net(), bucket_cap_mb=25 / SCALE)
         (*_, of_ddp) = self.beyond("DDP", counts(ddp, adamw(ddp)[0], 3), alone)
-        for api in "DataParallel", "Optimizer":
-            # In step 4 the workers compare their weights, and in step 5 they read the answer.
-            for row in self.beyond("allreduce", self.method("allreduce", 5, api), alone)[1:]:
+        # After the steps 1, 2, 4 and 8 the workers compare their weights, and under DDP they wait.
+        for api, first in ("DataParallel", 4), ("Optimizer", 1):
+            for row in self.beyond("allreduce", self.method("allreduce", 7, api), alone)[first:]:
                 self.assertEqual(row["host_waits"], 0)
                 self.assertLess(row["device_bytes"], 1.25 * of_ddp["device_bytes"])
 

@@ -77,9 +77,11 @@ class CapturedStepTest(unittest.TestCase):
     def test_replays_of_all_reduce_equal_its_eager_steps(self):
         models = []
         for replays in True, False:
-            model, optimizer = started(net(), "methods/allreduce")
+            with torch.cuda.stream(stream := torch.cuda.Stream()):  # as DDP demands
+                model, optimizer = started(net(), "methods/allreduce")
+                train(model, optimizer, range(11))
             with told(None):
-                replay, step = capture_step(model, optimizer)
+                replay, step = capture_step(model, optimizer, stream)
             for _ in range(3):
                 (replay if replays else step)()
             models.append(model)

@@ -8,7 +8,7 @@ import unittest
 import starling
 import torch
 import torch.distributed as dist
-from apis import APIS, Centred, adamw, started, told, wrap
+from apis import APIS, Centred, adamw, off_ddp, started, told, wrap
 from torch import nn
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import fully_shard
@@ -99,7 +99,7 @@ class UnsynchronizedTest(unittest.TestCase):
         for api in APIS:
             model = net()
             loop = wrap(api, model, adamw(model, 0.01 * (1 + dist.get_rank())), "allreduce")
-            with self.assertRaisesRegex(starling.RunError, "although they get the same gradients"):
+            with self.assertRaisesRegex(starling.RunError, "get the same gradients"):
                 train(*loop[:2])
 
     @on(4)
@@ -294,10 +294,10 @@ class BuffersAndGradientsTest(unittest.TestCase):
 
     @on(2)
     def test_a_cache_may_grow_in_one_worker(self):
-        for api, grower in itertools.product(APIS, range(2)):
+        for grower in range(2):
             model = net()
             model.register_buffer("cache", torch.ones(2), persistent=False)
-            loop = wrap(api, model, adamw(model), "allreduce")
+            loop = wrap("Optimizer", model, adamw(model), "allreduce")
             size = 5 if dist.get_rank() == grower else 2
             model.cache = torch.ones(size)
             train(*loop[:2], range(2))
@@ -316,7 +316,7 @@ class BuffersAndGradientsTest(unittest.TestCase):
     def test_a_missing_gradient_stays_missing(self):
         def script(wrap):
             model = Experts()
-            loop = wrap(model, adamw(model))
+            loop = wrap(model, adamw(model), find_unused_parameters=True)
             for step in range(9):
                 loop.optimizer.zero_grad()
                 loss(loop.model, step).backward()
@@ -443,14 +443,19 @@ class HabitsOfDdpTest(unittest.TestCase):
             self.assertEqual(loop.api.bytes_sent, once.api.bytes_sent)
 
     @on(2)
-    def test_a_step_after_no_sync_alone_is_still_synchronized(self):
+    def test_a_step_after_no_sync_alone_is_synchronized_or_refused(self):
         wanted = train(*started("plain", "allreduce")[:2], range(1))
         for api in APIS:
-            loop = started(api, "allreduce")
+            loop = started(api, "allreduce", **off_ddp(api, "allreduce"))
             with loop.api.no_sync():
                 loss(loop.model, 0).backward()
             loop.optimizer.step()
             assert_same(loop.model, wanted)
+        loop = started("DataParallel", "allreduce")
+        with loop.api.no_sync():
+            loss(loop.model, 0).backward()
+        with self.assertRaisesRegex(starling.RunError, "were not averaged"):
+            loop.optimizer.step()
 
     @on(4)
     def test_groups_clip_the_mean_of_all(self):

@@ -295,13 +295,98 @@ class WrapperTest(unittest.TestCase):
             starling.DataParallel(hooked(sharded()), method="auto")
         with refusal("only shards"):
             hooked(shard(init_device_mesh(device().type, (4,)), {}))
-        with refusal("give group="):
+        with refusal("shard the model inside each worker"):
             starling.DataParallel(sharded(), method="methods/diloco")
         with refusal("is of local steps"):
             starling.DataParallel(sharded(), method="auto", set={"faults": history()})
         model = starling.DataParallel(sharded(), method="auto")
         with refusal("no join"), model.join():
             pass
+
+
+def inside_nodes(**options):
+    """Returns a model whose mesh has only the two processes of its node."""
+    on_nodes_of(2)
+    mesh = init_device_mesh(device().type, (2, 2), mesh_dim_names=("node", "shard"))
+    net = shard(mesh["shard"], options)
+    net.unused.requires_grad_(False)  # A checkpoint would lack its moments.
+    return net
+
+
+class InsideWorkersTest(unittest.TestCase):
+    @on(4)
+    def test_the_hook_gives_such_a_model_hsdps_gradient(self):
+        exact = gradient(sharded())
+        for options in {}, {"reshard_after_forward": False}:
+            model = starling.DataParallel(inside_nodes(**options), method="allreduce")
+            self.assertLess(error_of(gradient(model), exact), 1e-6)
+        net = inside_nodes()
+        model = starling.DataParallel(net, method=QUANTIZED, group=net.head.weight.device_mesh)
+        found = gradient(model)
+        self.assertTrue(0.3 * ERROR < error_of(found, exact) < 1.5 * ERROR)
+        self.assertTrue(is_equal_everywhere(found))
+        model.close()
+        net.zero_grad()
+        self.assertFalse(is_equal_everywhere(gradient(net)))
+
+    @on(4)
+    def test_the_workers_mean_is_taken_whatever_the_shards_divide_by(self):
+        net = force_sums(inside_nodes())
+        for module in *net.blocks, net:
+            module.set_gradient_divide_factor(1)
+        found = gradient(starling.DataParallel(net, method="allreduce"))
+        self.assertLess(error_of(found, 2 * gradient(sharded())), 1e-6)
+
+    @on(4)
+    def test_no_sync_saves_the_traffic_and_must_end_before_the_step(self):
+        model = starling.DataParallel(inside_nodes(), method="allreduce")
+        optimizer = adamw(model)
+        with model.no_sync():
+            loss(model, 0).backward()
+        self.assertEqual(model.bytes_sent, 0)
+        self.assertLess(error_of(gradient(model, [1]), gradient(sharded(), [0, 1])), 1e-6)
+        with model.no_sync():
+            loss(model, 2).backward()
+        optimizer.step()
+        with model.no_sync():
+            loss(model, 3).backward()
+        with self.assertRaisesRegex(starling.RunError, "inside no_sync"):
+            optimizer.step()
+
+    @on(4)
+    def test_auto_is_exact_on_a_fast_link_and_stays_synchronous_in_a_plain_loop(self):
+        pretend_waits(0.01)
+        expected = train(starling.DataParallel(inside_nodes(), method="allreduce"), range(10))
+        found = train(starling.DataParallel(inside_nodes(), method="auto"), range(10))
+        self.assertTrue(torch.equal(found, expected))
+        pretend_waits(100)
+        model = starling.DataParallel(inside_nodes(), method="auto")
+        self.assertTrue(is_equal_everywhere(train(model, range(12))))
+        self.assertEqual([one.get("bits") for one in model.history["choice"]], [None, 2])
+
+    @on(4)
+    def test_auto_changes_to_local_steps_and_resumes_them_bitwise(self):
+        pretend_waits(100)
+        model = starling.DataParallel(inside_nodes(), method="auto", set={"adapt": False})
+        optimizer = adamw(model)
+        for step in model.steps(200):
+            train(model, [step], optimizer)
+            if step == 20:
+                dcp.save(state_of(model, optimizer), checkpoint_id="saved")
+            if step == 24:
+                break
+        self.assertEqual(model.history["choice"][-1]["recipe"], "methods/slow_link")
+        self.assertEqual((model.worker, model.workers), (dist.get_rank() // 2, 2))
+        expected = whole(model.parameters())
+        self.assertFalse(is_equal_everywhere(expected))
+        settings = {"faults": model.history}
+        resumed = starling.DataParallel(inside_nodes(), method="auto", set=settings)
+        optimizer = load(resumed, "saved")
+        for step in resumed.steps(200):
+            found = train(resumed, [step], optimizer)
+            if step == 24:
+                break
+        self.assertTrue(torch.equal(found, expected))
 
 
 if __name__ == "__main__":

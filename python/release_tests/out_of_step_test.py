@@ -105,7 +105,7 @@ class RemediesTest(unittest.TestCase):
             assert_same(epochs(api), expected, 1e-10)
         active = {"divide_by_initial_world_size": False}
         assert_same(epochs("DataParallel", **active), epochs("plain", **active), 1e-10)
-        with self.assertRaisesRegex(starling.RunError, "run out of batches"):
+        with self.assertRaisesRegex(RuntimeError, "exhausted"):
             epochs("DataParallel", throw_on_early_termination=True)
 
     @on(3)

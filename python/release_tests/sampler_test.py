@@ -8,8 +8,8 @@ import apis
 import starling
 import torch
 import torch.distributed as dist
-from apis import APIS, told
-from workers import loss, net, on
+from apis import APIS, adamw, told, wrap
+from workers import loss, net, on, train
 
 EXAMPLES = 64
 
@@ -59,26 +59,31 @@ class SamplerTest(unittest.TestCase):
                 self.assertEqual(batches_in(loop, range(3)), [4, 5, 6], (api, method))
 
     @on(2)
-    def test_a_checkpoint_without_a_step_is_refused_outside_steps(self):
-        for momentum in 0, 0.9:
+    def test_a_checkpoint_of_ddp_goes_on_by_its_count_or_is_refused_outside_steps(self):
+        def resumed(make_optimizer):
+            model = net()
+            saved = wrap("plain", model, make_optimizer(model), "allreduce")
+            train(*saved[:2], range(4))
+            model = net()
+            loop = wrap("DataParallel", model, make_optimizer(model), "allreduce")
+            loop.optimizer.load_state_dict(saved.optimizer.state_dict())
+            return loop
 
-            def sgd(model, momentum=momentum):
-                return torch.optim.SGD(model.parameters(), 0.01, momentum)
-
-            loop = resumed_after_four_steps("DataParallel", "allreduce", sgd)
-            with self.assertRaisesRegex(starling.ConfigError, "holds no step.* start=step"):
-                batches_in(loop, range(2))
-            with told(None):
-                self.assertEqual(batches_in(loop, loop.api.steps(2, start=0)), [0, 1])
+        self.assertEqual(batches_in(resumed(adamw), range(3)), [4, 5, 6])
+        loop = resumed(lambda model: torch.optim.SGD(model.parameters(), 0.01, 0.9))
+        with self.assertRaisesRegex(starling.ConfigError, "holds no step.* start=step"):
+            batches_in(loop, range(2))
+        with told(None):
+            self.assertEqual(batches_in(loop, loop.api.steps(2, start=0)), [0, 1])
 
     @on(2)
-    def test_steps_warns_that_it_counts_from_zero(self):
+    def test_all_reduce_saves_its_step_also_for_an_optimizer_without_a_state(self):
         def sgd(model):
             return torch.optim.SGD(model.parameters(), 0.01)
 
         loop = resumed_after_four_steps("DataParallel", "allreduce", sgd)
-        with told("steps() counts from 0"):
-            self.assertEqual(batches_in(loop, loop.api.steps(2)), [0, 1])
+        with told(None):
+            self.assertEqual(batches_in(loop, loop.api.steps(6)), [4, 5])
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 """FSDP2 inside each worker of the Trainer, Accelerate and Lightning."""
 
 import os
+import pathlib
 import signal
 import types
 import unittest
@@ -62,6 +63,26 @@ class JobTest(unittest.TestCase):
         distance = (first["lm_head.weight"] - llama().lm_head.weight).abs().max()
         self.assertTrue(0.001 < distance < 0.2, distance)
 
+    def test_auto_is_all_reduce_on_one_machine_and_stores_the_moments_once(self):
+        for framework in "trainer", "accelerate", "lightning":
+            with self.subTest(framework), sites(2) as run:
+                exact = trained(run, framework, ShardedJob("exact", 2, {"method": "allreduce"}))
+                auto = {"method": "auto"}
+                assert_equal(trained(run, framework, ShardedJob("a", 2, auto)), exact)
+                resumed = trained(run, framework, ShardedJob("b", 2, auto, resumes_from="a"))
+                assert_equal(resumed, exact)
+                saved = pathlib.Path("a")
+                files = [*saved.rglob("starling_*.pt"), *saved.rglob("*.worker[0-9]")]
+                self.assertEqual({torch.load(one)["has_moments"] for one in files}, {False})
+
+    def test_auto_resumes_the_local_steps_of_a_checkpoint(self):
+        tuned = {"method": "auto", "set": {"mixing.every_steps": 1}}
+        for framework in "trainer", "accelerate", "lightning":
+            with self.subTest(framework), sites(2) as run:
+                expected = trained(run, framework, ShardedJob("a", 2, tuned))
+                job = ShardedJob("b", 2, {"method": "auto"}, resumes_from="a")
+                torch.testing.assert_close(trained(run, framework, job), expected)
+
     def test_the_line_goes_in_and_out_in_mid_run(self):
         allreduce = {"method": "methods/allreduce"}
         with sites(2) as run:
@@ -78,7 +99,7 @@ class JobTest(unittest.TestCase):
     def test_a_file_that_is_left_from_another_save_is_named(self):
         model = net()
         files = ShardFiles(lambda rank: f"saved/{rank}", [adamw(model)], shards=1)
-        with files.saving(files.content()):
+        with files.saving(files.content(gradient_group=None)):
             model[0].bias.data += 1
         with told("saved/0 was saved with another model"):
             files.load(torch.load)

@@ -28,7 +28,12 @@ class ScriptsTest(unittest.TestCase):
             wanted = torch.load(folder / f"ends.{dist.get_rank()}.pt")
             # This case loops over steps(), which ends with the average.
             name = "Optimizer diloco distributed"
-            assert_near(script.resume(folder), wanted | {name: workers.mean(wanted[name])})
+            wanted[name] = workers.mean(wanted[name])
+            found = script.resume(folder)
+            # DDP gives the others worker 0's batch norm statistics only in the next forward pass.
+            for of_ddp in (one for one in found if one.startswith("DataParallel allreduce")):
+                dist.broadcast(found[of_ddp][:12], 0)
+            assert_near(found, wanted)
 
         for folder, script in each("checkpoints"):
             ways = {case[2] for case in script.CASES if case[0] == "DataParallel"}

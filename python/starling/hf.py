@@ -23,7 +23,12 @@ from starling._frameworks._shard_files import ShardFiles, plain_optimizers
 from starling._frameworks.sites._elastic_loop import refuse
 from starling._frameworks.sites._site import Site
 from starling._loop._data_parallel import DataParallel
-from starling._loop._handle import TrainingHandle, declare_timeout, unwrapped_optimizer
+from starling._loop._handle import (
+    TrainingHandle,
+    declare_timeout,
+    shard_group_of,
+    unwrapped_optimizer,
+)
 from starling._loop._optimizer import Optimizer
 from starling._method.plan._frozen_properties import pretrained_weights
 from starling._method.plan._options import full_name
@@ -216,7 +221,7 @@ class Trainer(transformers.Trainer):
     optimizer: Any
     starling: Optimizer | DataParallel | None = None
     _site_loop: TrainerSiteLoop | None = None
-    _wraps_model = False  # in DataParallel, where a worker runs DDP inside
+    _wraps_model = False  # in DataParallel, where the hook or a DDP inside a worker runs
     _averages_tokens = False  # over the processes that average their gradients
     _until_saved: contextlib.ExitStack | None = None  # It spans a checkpoint and its callbacks.
     _final_edits: FinalEdits | None = None
@@ -282,8 +287,7 @@ class Trainer(transformers.Trainer):
             site.set_unsaved_weights(_unsaved_weights(model) if checks_base_model else frozenset())
         self._refuse_unsupported()
         # These methods begin as DDP, unless the script names its workers.
-        has_groups = options.get("group") or self.is_fsdp_enabled
-        begins_as_ddp = method in ("auto", QUANTIZED) and not has_groups
+        begins_as_ddp = method in ("auto", QUANTIZED) and not options.get("group")
         self._wraps_model = site is not None or (begins_as_ddp and self.args.world_size > 1)
         if options.get("group") == "node" and not site:
             self._group_by_node()
@@ -350,10 +354,13 @@ class Trainer(transformers.Trainer):
                 prepared = type(accelerator)._prepare_fsdp2(accelerator, *objects)
             if not any(one is self.optimizer for one in objects):
                 return prepared
-            self._options["group"] = _accelerate_fsdp.worker_group(accelerator, is_site)
+            group = _accelerate_fsdp.worker_group(accelerator, is_site)
+            self._options["group"] = group if self._wraps_model else shard_group_of(self.model)[0]
             if self._site_loop:
                 self.starling = DataParallel(self.model, method=self._method, **self._options)
                 self._site_loop.site.attach(self.starling)
+            elif self._wraps_model:
+                self._start(DataParallel(self.model, method=self._method, **self._options))
             self._optimizer()
             return prepared
 
@@ -548,7 +555,7 @@ class Trainer(transformers.Trainer):
         return optimizer
 
     def _shard_files(self, folder: str) -> ShardFiles:
-        shards = torch.distributed.get_world_size(self._options["group"])
+        shards = TrainingHandle(self._running()).in_worker.processes
         path_of = functools.partial(_worker_files.in_folder, folder)
         return ShardFiles(path_of, [self._torch_optimizer()], shards)
 
@@ -566,7 +573,8 @@ class Trainer(transformers.Trainer):
     def _save_optimizer_and_scheduler(self, output_dir: str) -> None:
         if self.is_fsdp_enabled:
             files = self._shard_files(output_dir)
-            with files.saving(files.content()), self._as_plain_trainer():
+            content = files.content(TrainingHandle(self._running()).gradient_group())
+            with files.saving(content), self._as_plain_trainer():
                 super()._save_optimizer_and_scheduler(output_dir)
         else:
             _hf_checkpoints.save(self, self._optimizer(), output_dir)

@@ -191,7 +191,7 @@ class ModelParallelStrategy(MethodStrategy, _ShardingStrategy):
                 "configure_model() has sharded nothing; call fully_shard there, or use "
                 "starling.lightning.Strategy"
             )
-        group = None if self._site else module.device_mesh
+        group = None if self._site or self._workers > 1 else torch.distributed.group.WORLD
         self._attach(trainer, DataParallel(module, group=group, **self._starling_options))
 
     def training_step(self, *arguments: Any, **options: Any) -> Any:
@@ -213,7 +213,8 @@ class ModelParallelStrategy(MethodStrategy, _ShardingStrategy):
         with contextlib.ExitStack() as stack:
             if "optimizer_states" in checkpoint:
                 files = self._shard_files(filepath)
-                stack.enter_context(files.saving(files.content()))
+                handle = TrainingHandle(cast(DataParallel, self.starling))
+                stack.enter_context(files.saving(files.content(handle.gradient_group())))
             super().save_checkpoint(checkpoint, filepath, storage_options)
 
     def _load_without_optimizers(self, *arguments: Any, **options: Any) -> dict[str, Any]:

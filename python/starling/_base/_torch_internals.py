@@ -138,6 +138,12 @@ _HSDP_NEEDS = [
     (f"{_FSDP}._fsdp_state:FSDPState.__init__", "_is_root", _HOOK_OF_HSDP),
     (f"{_FSDP}._fsdp_state:FSDPState.init", "_modules _mp_policy", _HOOK_OF_HSDP),
     (f"{_FSDP}._fsdp_state:FSDPState", "_lazy_init", _HOOK_OF_HSDP),
+    (f"{_FSDP}._fsdp_common:", "HSDPMeshInfo", _HOOK_OF_HSDP),
+    (
+        f"{_FSDP}._fsdp_param_group:FSDPParamGroup.__init__",
+        "post_forward_mesh_info _partial_reduce_output",
+        _HOOK_OF_HSDP,
+    ),
     (f"{_FSDP}._fsdp_common:DDPMeshInfo.__post_init__", "replicate_process_group", _HOOK_OF_HSDP),
     (
         f"{_FSDP}._fsdp_param:FSDPParam._init_sharded_param",
@@ -654,14 +660,17 @@ def call_of_thread(thread: int) -> tuple[str, "dist.ProcessGroup"] | None:
 
 
 class _ReplicaGroupStandIn:
-    """Takes the place of HSDP's group of replicas where there is no set_custom_all_reduce."""
+    """Takes the place of HSDP's group of replicas, for a unit without set_custom_all_reduce.
 
-    def __init__(self, group: "dist.ProcessGroup", all_reduce: Callable[..., None]) -> None:
+    For a mesh without replicas `group` is None, and FSDP2 then divides only by its own shards.
+    """
+
+    def __init__(self, group: "dist.ProcessGroup | None", all_reduce: Callable[..., None]) -> None:
         self.group = group
         self._all_reduce = all_reduce
 
     def size(self) -> int:
-        return self.group.size()
+        return 1 if self.group is None else self.group.size()
 
     def allreduce(self, tensors: list[torch.Tensor], options: "dist.AllreduceOptions") -> object:
         self._all_reduce(tensors[0], self.group, options.reduceOp)
@@ -674,7 +683,6 @@ class FsdpUnit:
     def __init__(self, module: torch.nn.Module, parameter_group: Any, is_only_one: bool) -> None:
         self.module = module
         self._parameter_group = parameter_group
-        self._has_setter = is_only_one and hasattr(module, "set_custom_all_reduce")
         self._own_all_reduce = getattr(parameter_group, "_all_reduce_comm", None)
         self.device: torch.device = parameter_group.device
         mesh_info = parameter_group.mesh_info
@@ -682,6 +690,10 @@ class FsdpUnit:
         dimension = mesh_info.replicate_mesh_dim
         table = ranks[None] if dimension is None else ranks.movedim(dimension, 0)
         self.ranks_by_replica: list[list[int]] = table.reshape(len(table), -1).tolist()
+        self._has_replicas = dimension is not None
+        has_setter = is_only_one and hasattr(module, "set_custom_all_reduce")
+        self._has_setter = has_setter and self._has_replicas
+        self._mesh_infos = mesh_info, parameter_group.post_forward_mesh_info
         self.shards: dist.ProcessGroup | None = getattr(mesh_info, "shard_process_group", None)
         policy = cast(Any, module)._get_fsdp_state()._mp_policy
         # Those of the weights and of the gradients. None stands for the parameters' own.
@@ -690,32 +702,50 @@ class FsdpUnit:
     @property
     def replicas(self) -> "dist.ProcessGroup":
         """The processes that have the same shard. Only a mesh with replicas has this group."""
-        group = self._parameter_group.mesh_info.replicate_process_group
-        return group.group if isinstance(group, _ReplicaGroupStandIn) else group
+        group = self._mesh_infos[0].replicate_process_group
+        return cast(
+            "dist.ProcessGroup", group.group if isinstance(group, _ReplicaGroupStandIn) else group
+        )
+
+    @property
+    def parameters(self) -> list[torch.Tensor]:
+        return [one.sharded_param for one in self._parameter_group.fsdp_params]
 
     @property
     def has_custom_all_reduce(self) -> bool:
         own = self._own_all_reduce
         is_set = own is not None and type(own).__name__ != "DefaultAllReduce"
-        return (
-            is_set or self.replicas is not self._parameter_group.mesh_info.replicate_process_group
-        )
+        group = getattr(self._parameter_group.mesh_info, "replicate_process_group", None)
+        return is_set or isinstance(group, _ReplicaGroupStandIn)
+
+    @property
+    def has_unsent_gradients(self) -> bool:
+        """Whether it keeps those of a backward pass without an all-reduce, which .grad lacks."""
+        return self._parameter_group._partial_reduce_output is not None
 
     def replace_all_reduce(self, all_reduce: Callable[..., None]) -> None:
         """`all_reduce` takes a tensor, the group and the operation, and works in place."""
         if self._has_setter:
             cast(Any, self.module).set_custom_all_reduce(all_reduce)
             return
-        mesh_info = copy.copy(self._parameter_group.mesh_info)  # Other units may share it.
-        mesh_info.replicate_process_group = _ReplicaGroupStandIn(self.replicas, all_reduce)
-        self._parameter_group.mesh_info = mesh_info
+        own, after_forward = self._mesh_infos
+        mesh_info = copy.copy(own)  # Other units may share it.
+        group = self.replicas if self._has_replicas else None
+        mesh_info.replicate_process_group = _ReplicaGroupStandIn(group, all_reduce)
+        if not self._has_replicas:
+            mesh_info.__class__ = importlib.import_module(f"{_FSDP}._fsdp_common").HSDPMeshInfo
+        self._set_mesh_infos(mesh_info, mesh_info if after_forward == own else after_forward)
+
+    def _set_mesh_infos(self, own: object, after_forward: object) -> None:
+        self._parameter_group.mesh_info = own
+        self._parameter_group.post_forward_mesh_info = after_forward
 
     def restore_all_reduce(self) -> None:
         if self._has_setter:
             # The setter fails once the collector has found the module unreachable.
             self._parameter_group._all_reduce_comm = self._own_all_reduce
         else:
-            self._parameter_group.mesh_info.replicate_process_group = self.replicas
+            self._set_mesh_infos(*self._mesh_infos)
 
 
 def fsdp_units(model: torch.nn.Module) -> list[FsdpUnit]:

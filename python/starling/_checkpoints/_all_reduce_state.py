@@ -1,4 +1,4 @@
-"""Starling's record while method="auto" is all-reduce, in the form of _saved_state.py.
+"""Starling's record during a SynchronousTraining, in the form of _saved_state.py.
 
 It holds the step and the stages so far, and for starling.Optimizer the weights. Any process's
 record serves all. A load may bring that of a later stage, which only a training can resume from.
@@ -55,7 +55,10 @@ def record_of(
     }
 
 
-def prepare_distributed_loads() -> None:
+def prepare_distributed_loads(session: Session) -> None:
+    mesh = session.mesh
+    shard = f"shard {mesh.rank_in_worker} of {len(mesh.worker_ranks)}"
+    _load_planner.set_place_of_shard((mesh.worker, shard) if session.parameters.sharded else None)
     _saved_state.prepare_distributed_saves()
     _torch_internals.before_load_plans(_load_planner.fit_to_checkpoint)
 
@@ -128,6 +131,8 @@ def read(
     exact = [Stage(0, Method.EXACT)]
     if age is not None:  # A job without Starling has trained on.
         return LoadedRecord(steps + age, StepSource.OPTIMIZER if age else StepSource.UNKNOWN, exact)
+    if session.plan.is_plain_ddp:  # It goes on from any method's checkpoint, as DDP does.
+        return LoadedRecord(steps, StepSource.RECORD, exact, bytes_sent)
     if '"overlapped_diloco"' in method:
         stages = stages or [Stage(0, Method.PROCESSES)]
         return LoadedRecord(steps, StepSource.RECORD, stages, bytes_sent, keeps_local_steps=True)

@@ -40,6 +40,13 @@ _Path = tuple[str | int, ...]
 # The records that loads have filled in since the last step, by id. A framework that rebuilds the
 # optimizer's state from its own keys does not hand them back.
 _filled: dict[int, dict[str, Any]] = {}
+_place_of_shard: tuple[int, str] | None = None
+
+
+def set_place_of_shard(place: tuple[int, str] | None) -> None:
+    """Names this process's worker and shard for the coming load, or None for an unsharded model."""
+    global _place_of_shard
+    _place_of_shard = place
 
 
 def take_filled(record_id: int) -> dict[str, Any] | None:
@@ -189,7 +196,14 @@ class _LoadTarget:
         stored = {name: saved_paths[name][len(path) :] for name in self._stored_below(path)}
         workers = {inner[1] for inner in stored.values() if len(inner) > 2} - {"shared"}
         worker = dist.get_rank()
-        if (STAGES,) in stored.values():
+        if _place_of_shard is not None:
+            worker, shard = _place_of_shard
+            of_shard = {
+                name: one for name, one in stored.items() if len(one) <= 2 or one[0] == shard
+            }
+            if any(len(inner) > 2 for inner in of_shard.values()):
+                stored = of_shard
+        elif (STAGES,) in stored.values():
             worker = _node_group.layout_of_job(torch.device("cpu")).node_of_rank[worker]
         own = f"worker {worker}" if f"worker {worker}" in workers else min(workers, default="")
         for name, inner in stored.items():

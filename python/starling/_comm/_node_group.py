@@ -18,6 +18,10 @@ class NodeLayout(NamedTuple):
     machines: list[list[int]]  # the ranks of each
     parts: list[list[int]]
 
+    @classmethod
+    def of(cls, machines: list[list[int]]) -> "NodeLayout":
+        return cls(machines, _nodes.equal_parts(machines))
+
     @property
     def node_of_rank(self) -> list[int]:
         return _nodes.index_by_rank(self.parts)
@@ -39,7 +43,7 @@ def layout_of_job(device: torch.device) -> NodeLayout:
         nodes = _nodes.ranks_by_node(
             dict(enumerate(gather(_nodes.ProcessLocation.of_process, device)))
         )
-        _layouts[job] = NodeLayout(nodes, _nodes.equal_parts(nodes))
+        _layouts[job] = NodeLayout.of(nodes)
     return _layouts[job]
 
 

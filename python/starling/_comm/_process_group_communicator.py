@@ -170,7 +170,12 @@ class ProcessGroupCommunicator(Communicator):
     def may_post_early(self) -> bool:
         return self._lease.is_only_stepping_user
 
-    def warm_up(self, peers: list[int], size: int) -> None:
+    @property
+    def ranks(self) -> Sequence[int]:
+        """The global ranks of the processes that it connects."""
+        return self._mesh.peer_ranks
+
+    def warm_up(self, peers: list[int], size: int = 0) -> None:
         # NCCL allocates outside torch's cache, which may have taken all memory by the first mixing.
         if self._timeouts is None or not self._others:
             return

@@ -155,7 +155,8 @@ class WorkerMesh:
         self.workers_per_node = max(
             1, min(self.workers, self._processes_per_node(places) // len(self.peer_groups))
         )
-        own_node = next(set(node) for node in _nodes.ranks_by_node(places) if self.rank in node)
+        self.machines = _nodes.ranks_by_node(places)  # the ranks of each
+        own_node = next(set(node) for node in self.machines if self.rank in node)
         self.remote_workers = frozenset(
             worker for worker, rank in enumerate(self.peer_ranks) if rank not in own_node
         )

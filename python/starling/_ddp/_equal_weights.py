@@ -79,8 +79,13 @@ def check(
         raise RunError(f'{cause}. If the workers are meant to differ, pass group="process"')
 
 
-def broadcast_state(optimizer: torch.optim.Optimizer, source: int, device: torch.device) -> None:
-    """Gives all processes of the job the moments of the rank `source`."""
+def broadcast_state(
+    optimizer: torch.optim.Optimizer,
+    source: int,
+    device: torch.device,
+    group: "dist.ProcessGroup | None",
+) -> None:
+    """Gives all processes of `group`, or of the job, the moments of the rank `source`."""
     params = [parameter for group in optimizer.param_groups for parameter in group["params"]]
     own = [optimizer.state.get(parameter, {}) for parameter in params]
     # Counters may lie on the host, beside moments on the GPU.
@@ -90,7 +95,7 @@ def broadcast_state(optimizer: torch.optim.Optimizer, source: int, device: torch
     ]
     content = [on_host([own, are_on_host], copy=False) if dist.get_rank() == source else ()]
     with _device.current(device):  # NCCL takes the current GPU.
-        dist.broadcast_object_list(content, source)
+        dist.broadcast_object_list(content, source, group)
     for parameter, state, stay in zip(params, *content[0], strict=True):
         optimizer.state[parameter] = {
             key: value.to(parameter.device) if torch.is_tensor(value) and key not in stay else value

@@ -51,7 +51,6 @@ class GradientHook:
 
     Args:
         transport: It connects the processes.
-        processes: Their number.
         start_mean: A collective that also divides. Without it, exact gradients are scaled before
             their sum, as in DDP.
         accumulates: Whether a step's later passes bring the earlier passes' mean again, as in DDP.
@@ -60,24 +59,23 @@ class GradientHook:
     def __init__(
         self,
         transport: Transport,
-        processes: int,
         start_mean: Callable[[torch.Tensor], int] | None = None,
         accumulates: bool = True,
     ) -> None:
-        self.processes = processes
+        self.processes = len(transport.ranks)
         self.passes = 0  # the backward passes that it has averaged
         self.current_pass = BackwardPass(0, 0)
         self.is_in_pass = False
         self.bucket_sizes: list[BucketSize] = []  # of the dense ones in the latest pass
         self.compression = CompressionMeter()
-        self._transport = transport
+        self.transport = transport
         self._timed = _TimedTransport(transport)
         self._start_mean = start_mean
         self._accumulates = accumulates
         self._bytes_sent = 0  # apart from those of `_quantized`
         self._sends_bfloat16 = False
         self._quantized: QuantizedAllReduce | None = None
-        self._divisor = processes
+        self._divisor = self.processes
         self._sums: list[_Sum] = []  # in flight
 
     def set_stage(self, stage: Stage, placement: RankPlacement, seed: int) -> None:
@@ -159,7 +157,7 @@ class GradientHook:
         if is_narrowed:
             narrow_bytes = 2 * exact_bytes / gradients.element_size()
             self.compression.add_bucket(gradients, narrow_bytes, exact_bytes)
-        start: Callable[[torch.Tensor], int] = self._transport.start_step_sum
+        start: Callable[[torch.Tensor], int] = self.transport.start_step_sum
         if self._divisor > 1 and self._start_mean is not None:
             start = self._start_mean
         elif self._divisor > 1:
@@ -174,11 +172,11 @@ class GradientHook:
         self.is_in_pass = False
         handles = [one.handle for one in sums]
         if (sample := self.compression.take_sample()) is not None:
-            handles.append(self._transport.start_step_sum(sample))
+            handles.append(self.transport.start_step_sum(sample))
         if self._quantized is not None:
             self._quantized.finish()
         with self._timed.waiting():
-            self._transport.wait_for_step(handles)
+            self.transport.wait_for_step(handles)
         for gradients, sent, _ in sums:
             if sent is not gradients:
                 gradients.copy_(sent)

@@ -46,12 +46,13 @@ def _training_only(module: torch.nn.Module, trained: set[torch.Tensor]) -> Itera
 
 
 def _abort(
-    session: Session, comm: Communicator, hook: GradientHook, error: BaseException
+    session: Session, comm: Communicator, hooks: list[GradientHook], error: BaseException
 ) -> NoReturn:
     """Ends the session after a failed backward pass, so that the others hear of it at once."""
     with session.abort_on_error():
         comm.abort()
-        hook.release_buckets()
+        for hook in hooks:
+            hook.release_buckets()
         raise error
 
 
@@ -81,7 +82,7 @@ class _ForwardPass:
 
 
 class Replicas:
-    """A DDP with the script's `options`, or none while this process is alone or HSDP runs.
+    """A DDP with the script's `options`, or none while this process is alone or FSDP2 runs.
 
     `parameters` returns those of `module` whose gradients it averages, unless they are frozen.
     """
@@ -117,8 +118,8 @@ class Replicas:
     def use_hook(self, comm: ProcessGroupCommunicator, session: Session) -> None:
         """Gives the coming DDPs a hook that sends through `comm`, which names a dead peer."""
         self.comm = comm
-        self.hook = GradientHook(comm, comm.progress.mesh.workers)
-        on_error = functools.partial(_abort, weakref.proxy(session), comm, self.hook)
+        self.hook = GradientHook(comm)
+        on_error = functools.partial(_abort, weakref.proxy(session), comm, [self.hook])
         self._adapter = DdpAdapter(self.hook, _hooks.weakly(self._before_pass), on_error)
 
     def use_hsdp_hooks(self, device: torch.device) -> None:
@@ -126,14 +127,25 @@ class Replicas:
         units = replicated_units(self.module)
         self._hsdp = HsdpAdapter(units, device, _hooks.weakly(self._before_pass))
 
+    def use_fsdp_hooks(self, comm: ProcessGroupCommunicator, session: Session) -> None:
+        """Adds an all-reduce through `comm` to a module that is sharded inside its worker."""
+        units = _torch_internals.fsdp_units(self.module) if len(comm.ranks) > 1 else []
+        on_error = functools.partial(_abort, weakref.proxy(session), comm)
+        device = session.parameters.device
+        self._hsdp = HsdpAdapter(units, device, _hooks.weakly(self._before_pass), comm, on_error)
+
     @property
-    def hooks(self) -> "dict[GradientHook, ProcessGroup]":
-        """Each with the processes among which it averages."""
+    def hooks(self) -> list[GradientHook]:
         if self._hsdp is not None:
             return self._hsdp.hooks
-        return {} if self.hook is None or self.group is None else {self.hook: self.group}
+        return [] if self.hook is None or self.group is None else [self.hook]
 
     def drop_hook(self) -> None:
+        if self._hsdp is not None:
+            if not self._syncs:
+                self._hsdp.set_requires_all_reduce(True)
+            self._hsdp.detach()
+            self._hsdp = None
         self.comm = None
         self.hook = None
         self._adapter = None
@@ -255,7 +267,7 @@ class Replicas:
     def follow_new_parameters(self) -> None:
         """Covers what the script has added, with the values of the group's first process."""
         parameters = self._find_parameters()
-        if self._hsdp is None and [*map(id, parameters)] != [*map(id, self.parameters)]:
+        if self.ddp is not None and [*map(id, parameters)] != [*map(id, self.parameters)]:
             self.parameters = parameters
             self._build([parameter.requires_grad for parameter in parameters], init_sync=True)
 
@@ -270,6 +282,11 @@ class Replicas:
 
     def check_pass_has_ended(self) -> None:
         """Raises before an update what DDP would raise only in the next forward pass."""
+        if self._hsdp is not None and self._hsdp.has_unsent_gradients:
+            raise RunError(
+                "the step's last backward pass was inside no_sync(), so FSDP2 has kept its "
+                "gradients from the optimizer; make that pass outside the block"
+            )
         if self.ddp is None:
             return
         try:
@@ -336,7 +353,7 @@ class Replicas:
         self._uneven_inputs = None
         self.connect(None)
         if self._hsdp is not None:
-            self._hsdp.detach()
+            self.drop_hook()
         if comm is not None and comm is not keeps:
             comm.abandon()  # The others may close much later, and need nothing more of it.
             comm.close(wait=True)

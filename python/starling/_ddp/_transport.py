@@ -18,6 +18,13 @@ _TAG = 0x57A2  # It keeps gloo from matching the script's own messages with ours
 class Transport(Protocol):
     """Starts operations, which are matched by their order, and waits for their handles."""
 
+    @property
+    def ranks(self) -> Sequence[int]:
+        """The global ranks of the processes that it connects."""
+
+    def warm_up(self, peers: list[int]) -> None:
+        """Opens NCCL's connections to `peers` while the GPU has room. It is a collective call."""
+
     def exchange(self, sends: Messages, receives: Messages) -> int: ...
 
     def start_step_sum(self, values: torch.Tensor) -> int: ...
@@ -41,7 +48,7 @@ class GroupTransport:
         self.group = group
         self._device = device
         self._is_gloo = library_of(group, device) == "gloo"
-        self._ranks = dist.get_process_group_ranks(group)
+        self.ranks = dist.get_process_group_ranks(group)
         self._handles = itertools.count()
         self._works: dict[int, list[dist.Work]] = {}
 
@@ -58,7 +65,6 @@ class GroupTransport:
         return self._exchange(outgoing, incoming)
 
     def warm_up(self, peers: list[int]) -> None:
-        """Opens NCCL's connections to `peers` while the GPU has room. It is a collective call."""
         if peers and not self._is_gloo:
             outgoing, *incoming = torch.zeros(len(peers) + 1, device=self._device).split(1)
             sends = [(peer, outgoing) for peer in peers]
@@ -70,7 +76,7 @@ class GroupTransport:
         if self._is_gloo:
             return self._register(_gloo_threads.post(self.group, incoming, outgoing, _TAG))
         operations = [
-            dist.P2POp(post, message, self._ranks[rank], self.group)
+            dist.P2POp(post, message, self.ranks[rank], self.group)
             for post, messages in ((dist.irecv, incoming), (dist.isend, outgoing))
             for rank, message in messages
         ]

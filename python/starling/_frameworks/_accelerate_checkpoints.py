@@ -128,7 +128,7 @@ def checkpoint_each_shard(accelerator: "Accelerator", wrappers: list[DataParalle
                 pass
 
         with averaged_for("accelerator.save_state()", to_average_for_saving(wrappers)):
-            content = files().content()
+            content = files().content(TrainingHandle(wrappers[0]).gradient_group())
             with (
                 accelerator.register_save_state_pre_hook(save_own),
                 plain_optimizers(accelerator._optimizers),

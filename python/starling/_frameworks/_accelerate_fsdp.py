@@ -66,12 +66,8 @@ def _has_several_workers(accelerator: "Accelerator") -> bool:
 
 
 def worker_group(accelerator: "Accelerator", is_site: bool) -> "dist.ProcessGroup | None":
-    """Returns the argument `group` of starling.DataParallel."""
-    if is_site:
-        return None
-    if not _has_several_workers(accelerator):
-        return dist.group.WORLD
-    return accelerator.torch_device_mesh[_SHARD_DIMENSION].get_group()
+    """Returns the argument `group` of starling.DataParallel, which finds several workers itself."""
+    return None if is_site or _has_several_workers(accelerator) else dist.group.WORLD
 
 
 @contextlib.contextmanager

@@ -43,10 +43,12 @@ class ShardFiles:
         groups = [group for optimizer in self._optimizers for group in optimizer.param_groups]
         return sum(checksum(parameter) for group in groups for parameter in group["params"])
 
-    def content(self) -> dict[str, Any]:
+    def content(self, gradient_group: "dist.ProcessGroup | None") -> dict[str, Any]:
         """Returns what this process saves. The model must be as the framework saves it."""
         states = [optimizer.state_dict() for optimizer in self._optimizers]
-        has_moments = dist.get_world_size() > self._shards  # The framework saves one worker's.
+        # The framework saves one worker's, which are those of all that average their gradients.
+        sharing = self._shards if gradient_group is None else gradient_group.size()
+        has_moments = dist.get_world_size() > sharing
         if not has_moments:
             states = [{**state, "state": {}} for state in states]
         return {

@@ -18,12 +18,12 @@ from starling._ddp._hsdp_adapter import replicated_units, shard_group_of
 from starling._ddp._replicas import BUFFER_FLAGS, Replicas
 from starling._loop import _ddp_arguments, _discovery, _sharding_advice
 from starling._loop._obstacles import plannable
-from starling._loop._synchronous import SynchronousTraining
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._trainings import Trainings
 from starling._method.engine._session import Session
 from starling._method.plan._auto_request import begins_as_ddp
 from starling._method.plan._options import Options, full_name
+from starling._method.plan._stages import ALL_REDUCE
 from starling._method.plan._worker_group import group_of
 from starling._model._hooks import not_compiled, not_compiled_itself
 from starling._model._parameters import Groups, is_sharded
@@ -42,11 +42,12 @@ def _call(module: torch.nn.Module, inputs: tuple[Any, ...], options: dict[str, A
 
 
 def _with_mesh_of(module: torch.nn.Module, options: Options) -> Options:
-    """Makes each replica of a sharded model a worker, if the method is a synchronous one."""
-    shards = shard_group_of(module)
-    kept = dataclasses.replace(options, group=shards, keeps_mesh=True)
-    if shards is None or not begins_as_ddp(kept):
+    """Makes each replica of a sharded model a worker."""
+    shards, spans_job = shard_group_of(module)
+    if shards is None or options.process_group is not None or options.names_workers:
         return options
+    if not spans_job:
+        return dataclasses.replace(options, group=shards)
     if any(unit.has_custom_all_reduce for unit in replicated_units(module)):
         raise ConfigError("the model has a communication hook already")
     if (stored := _device.of(module).type) != _torch_internals.fsdp_units(module)[0].device.type:
@@ -56,7 +57,7 @@ def _with_mesh_of(module: torch.nn.Module, options: Options) -> Options:
         )
     if torch.distributed.get_rank() == 0 and (advice := _sharding_advice.of(module)):
         print_message([advice])
-    return kept
+    return dataclasses.replace(options, group=shards, keeps_mesh=True)
 
 
 class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
@@ -68,8 +69,8 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
     `step()` also mixes, and their `state_dict()` holds the method's state.
 
     Args:
-        module: On its final device. If `fully_shard` has sharded it over the whole job, each of
-            its replicas is a worker, and only the all-reduce between them changes.
+        module: On its final device. If `fully_shard` has sharded it, each of its replicas is a
+            worker. Under HSDP only the all-reduce between them changes.
         *arguments: DDP's, from `device_ids` on.
         method: A recipe's name, a config file or a dict, as for `starling.Optimizer`.
         set: Overrides by path, such as `{"mixing.every_steps": 100}`.
@@ -95,7 +96,7 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
     """
 
     _replicas: Replicas | None = None
-    _keeps_mesh = False
+    _is_sharded = False
     _overlaps = False  # whether buckets are sent during the backward pass
 
     def __init__(
@@ -142,6 +143,7 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
         self._input_device = _ddp_arguments.input_device(module, self.device_ids)
         sharded = any(map(is_sharded, module.parameters()))
         names_workers = group is not None
+        workers_may_differ = group == "process"
         has_explicit_group = names_workers and not isinstance(group, str)
         group = group_of(module, group, site)
         has_replicas = group is not None and not sharded and len(ranks_of(group)) > 1
@@ -161,6 +163,7 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
             deterministic=deterministic,
             is_module=True,
             names_workers=names_workers,
+            workers_may_differ=workers_may_differ,
             broadcast_buffers=ddp_options.get("forward_sync_buffers", self.broadcast_buffers),
             average_buffers=average_buffers,
             closing_report=closing_report,
@@ -170,28 +173,28 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
         )
         if sharded and group is None:
             training_options = _with_mesh_of(module, training_options)
-        self._keeps_mesh = training_options.keeps_mesh
         init_sync = ddp_options.get("init_sync", True)
-        is_auto_ddp = begins_as_ddp(training_options)
-        if in_group is not None or is_auto_ddp:
-            inner_options = _ddp_arguments.of_inner_ddp(ddp_options, self._input_device)
-            self._replicas = Replicas(module, inner_options, lambda: [*module.parameters()])
-        if in_group is not None and self._replicas is not None:
+        inner_options = _ddp_arguments.of_inner_ddp(ddp_options, self._input_device)
+        replicas = Replicas(module, inner_options, lambda: [*module.parameters()])
+        if in_group is not None:
             if has_explicit_group and init_sync:
                 _ddp_arguments.check_replicas(module, in_group, self.device)
-            self._replicas.connect(in_group, init_sync=init_sync)
+            replicas.connect(in_group, init_sync=init_sync)
 
         def groups() -> Groups:
             whole = [{"params": [*module.parameters()]}]
-            return plannable(module, whole) if is_auto_ddp else whole
+            is_ddp = begins_as_ddp(training_options) or training_options.method == ALL_REDUCE
+            return plannable(module, whole) if is_ddp else whole
 
         base_options = dataclasses.replace(training_options, gradients_only=True)
         base = Session(base_options, _device.of(module), lambda: (module, None), groups)
+        if in_group is not None or base.plan.uses_hook:
+            self._replicas = replicas
         self._wrapped: Trainings | None = Trainings(base, training_options, self._replicas)
         # As in DDP, only the older of its two arguments leaves the buffers alone at the start.
         syncs_buffers = self.broadcast_buffers or "forward_sync_buffers" in ddp_options
         self._wrapped.start(init_sync, syncs_buffers)
-        self._is_hooked = sharded
+        self._is_sharded = sharded
         self.bucket_bytes_cap = int(max(float(megabytes), 1) * 2**20)  # torch.compile's minimum
         self._overlaps = training_options.group is None and (
             base.facts.defers_update or in_backward
@@ -211,7 +214,7 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
 
     @not_compiled_itself
     def forward(self, *inputs: Any, **options: Any) -> Any:
-        if not self._is_hooked:
+        if not self._is_sharded:
             self._before_forward()
         if self._replicas is not None and self._replicas.ddp is not None:
             return _call(self._replicas.ddp, inputs, options)
@@ -236,7 +239,7 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
             return super().__getattr__(name)
         except AttributeError:
             # A script for FSDP2 has no wrapper, and so uses the module's own attributes.
-            if name.startswith("_") or not self._keeps_mesh:
+            if name.startswith("_") or not self._is_sharded:
                 raise
             return getattr(self.module, name)
 
@@ -255,13 +258,10 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
         if self._replicas is not None:
             self._replicas.use_static_graph()
 
-    def _stay_synchronous(self, obstacle: str) -> tuple[SynchronousTraining, Replicas] | None:
-        """Returns what runs, if that is DDP over all processes, which it then remains."""
-        synchronous = None if self._wrapped is None else self._wrapped.synchronous
-        if synchronous is None or self._replicas is None or self._replicas.ddp is None:
-            return None
-        synchronous.rule_out_local_steps(obstacle)
-        return synchronous, self._replicas
+    def _stay_synchronous(self, obstacle: str) -> bool:
+        """Returns whether a DDP averages all gradients, which it then keeps doing."""
+        has_ddp = self._wrapped is not None and self._inner_ddp() is not None
+        return has_ddp and self._trainings.current.stay_synchronous(obstacle)
 
     @property
     def reducer(self) -> "Reducer":
@@ -269,8 +269,8 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
         self._stay_synchronous("it drives DDP's reducer")
         if (ddp := self._inner_ddp()) is None:
             raise ConfigError(
-                'only method="auto" and a worker of several processes have DDP\'s reducer, which '
-                "libraries such as torch.distributed.pipelining need"
+                "only all-reduce in one job and a worker of several processes have DDP's reducer, "
+                "which libraries such as torch.distributed.pipelining need"
             )
         return ddp.reducer
 
@@ -316,24 +316,20 @@ class DataParallel(TrainingMixin, _torch_internals.StandInDDP):
         return self._trainings.join(throw_on_early_termination, not divide_by_initial_world_size)
 
     def register_comm_hook(self, state: object, hook: Callable[..., Any]) -> None:
-        """Under `method="auto"` it takes the place of Starling's hook, and of its choices.
+        """Where DDP averages the gradients, it takes the place of Starling's hook and its choices.
 
         The other methods refuse it, because they decide what is sent.
         """
-        running = self._stay_synchronous("it has a communication hook of its own")
-        if running is None:
+        is_ddp = self._stay_synchronous("it has a communication hook of its own")
+        if self._replicas is None or not is_ddp:
             raise ConfigError(
                 "this method takes no communication hook; choose one with a compressor, such as "
                 'methods/powersgd, or set={"mixing.precision": "BF16"}'
             )
-        running[1].use_script_hook(state, hook)
+        self._replicas.use_script_hook(state, hook)
 
     def join_hook(self, **options: Any) -> "JoinHook":
-        """Lets torch's Join take this wrapper under `method="auto"`. Other methods have `join`."""
-        running = self._stay_synchronous("it uses torch's Join")
-        if running is None:
-            raise ConfigError("this method does not take torch's Join; use `with model.join():`")
-        synchronous, replicas = running
-        self._trainings.start_for_steps()
+        """Lets torch's Join take this wrapper where DDP runs. Other methods have `join`."""
+        self._stay_synchronous("it uses torch's Join")
         of_active = not options.get("divide_by_initial_world_size", True)
-        return replicas.join_hook(of_active, synchronous.after_join)
+        return self._trainings.ready_to_count().join_hook(self._trainings, of_active)

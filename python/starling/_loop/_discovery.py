@@ -8,13 +8,17 @@ from typing import Any, NamedTuple, Protocol
 import torch
 import torch.distributed as dist
 
-from starling._base import _torch_internals
+from starling._base import _torch_internals, _warnings
 from starling._base._errors import ConfigError
 from starling._checkpoints import _saved_state
 from starling._loop._active_optimizers import overlap
 from starling._model import _optimizer_patch
 from starling._model._optimizer_patch import OptimizerPatch, PatchOwner
+from starling._model._parameters import local
 from starling._model._wrapper_optimizers import parameters_of
+
+DIFFERENT_METHODS = "an optimizer trains modules that have different methods"
+NO_OPTIMIZER = "make the model's optimizer before calling steps()"
 
 _FROZEN_BY_PYTHON = 1000  # an upper bound on the objects that some versions freeze at startup
 
@@ -73,6 +77,15 @@ def owners_of(optimizer: torch.optim.Optimizer) -> list[Any]:
         return []
     ids = {id(parameter) for parameter in parameters_of(optimizer)}
     return [owner for owner in _owners if owner.takes(optimizer, ids)]
+
+
+def warn_of_unwrapped_parameters(optimizer: torch.optim.Optimizer) -> None:
+    wrapped_ids = {id(one) for owner in owners_of(optimizer) for one in owner.model.parameters()}
+    if any(id(one) not in wrapped_ids and local(one).numel() for one in parameters_of(optimizer)):
+        _warnings.warn(
+            "the optimizer has parameters that are in no starling.DataParallel, and each "
+            "worker trains them alone; wrap every module that is trained"
+        )
 
 
 def note_copy(module: torch.nn.Module) -> None:

@@ -17,11 +17,13 @@ from starling._stepping import _schedulers
 REMEDY = "give the checkpoint's step to steps(total, start=step)"
 
 
-class Training(Protocol):
+class StepCounter(Protocol):
     """What counts a run's steps."""
 
     step_source: StepSource
 
+    @property
+    def updates(self) -> int: ...
     @property
     def steps_made(self) -> int: ...
     @property
@@ -32,7 +34,7 @@ class Training(Protocol):
 
 def _loaded_step(optimizer: torch.optim.Optimizer) -> int:
     """Returns the run's step as far as the loaded state of an optimizer tells it, or 0."""
-    record = optimizer.param_groups[0].get(KEY)  # Plain all-reduce leaves it there, as DDP does.
+    record = optimizer.param_groups[0].get(KEY)  # DDP leaves it there.
     if not is_record(record):
         return _optimizer_state.loaded_update_count(optimizer)
     if not _optimizer_state.update_count(optimizer.state):
@@ -45,7 +47,7 @@ def _resumed_step(
 ) -> int:
     """Returns the optimizers' count, or 0 if that belongs to another run, such as a first stage."""
     loaded = max(map(_loaded_step, optimizers), default=0)
-    # Where Starling's own checkpoints hold only the count, a finished run must not train again.
+    # Plain all-reduce has stored checkpoints with only the count, whose run must not repeat.
     fits = loaded < total if saves_step else loaded <= total
     if not loaded or not fits:
         return 0
@@ -54,7 +56,7 @@ def _resumed_step(
 
 
 def _inferred(
-    trainings: Sequence[Training],
+    trainings: Sequence[StepCounter],
     optimizers: Sequence[torch.optim.Optimizer],
     total: float,
     saves_step: bool,
@@ -87,7 +89,7 @@ def _inferred(
 
 
 def settle(
-    trainings: Sequence[Training],
+    trainings: Sequence[StepCounter],
     optimizers: Sequence[torch.optim.Optimizer],
     total: float,
     start: int | None,
@@ -96,7 +98,7 @@ def settle(
 ) -> None:
     """Moves the trainings to the first step. That of a current record never goes back.
 
-    `saves_step` says whether the checkpoints of these trainings hold a record.
+    `saves_step` says whether all checkpoints of this method hold a record.
     """
     if start is not None:
         if isinstance(start, bool) or not isinstance(start, numbers.Integral) or start < 0:

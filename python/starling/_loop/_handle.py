@@ -15,15 +15,16 @@ from starling._base._errors import ConfigError
 from starling._checkpoints._record_age import has_outdated_record
 from starling._checkpoints._replica_state import replica_parts, restore_replica_parts, steps_in
 from starling._checkpoints._saved_state import without_record
+from starling._ddp._hsdp_adapter import shard_group_of
 from starling._loop import _metrics
 from starling._loop._every_model import EveryModel
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._trainings import RankInWorker
-from starling._method.engine._stepper import Phase
 from starling._method.plan._facts import Facts
 from starling._method.plan._script_timeout import declare as declare_timeout
 from starling._model._optimizer_patch import as_plain as as_plain_optimizer
 from starling._model._optimizer_patch import unwrapped as unwrapped_optimizer
+from starling._model._optimizer_state import has_trained
 from starling._model._parameters import checksum
 
 if TYPE_CHECKING:
@@ -38,6 +39,7 @@ __all__ = [
     "has_outdated_record",
     "replica_parts",
     "restore_replica_parts",
+    "shard_group_of",
     "steps_in",
     "unwrapped_optimizer",
     "without_record",
@@ -75,11 +77,9 @@ class TrainingHandle:
     def has_lost_step(self) -> bool:
         """Whether the script seems to resume from a checkpoint without a step, outside steps()."""
         trainings = self._trainings
-        if trainings.first is not None and trainings.first.stepper.current_iteration is not None:
+        if trainings.current.is_in_iteration:
             return False
-        if trainings.synchronous is not None and trainings.synchronous.is_in_iteration:
-            return False
-        return trainings.has_lost_step()
+        return trainings.step == 0 and any(map(has_trained, trainings.all_optimizers()))
 
     @property
     def facts(self) -> Facts:
@@ -92,7 +92,7 @@ class TrainingHandle:
 
     def gradient_group(self) -> "ProcessGroup | None":
         """Returns the processes that now average their gradients in every step, if any do."""
-        return self._trainings.gradient_group()
+        return self._trainings.settled().gradient_group()
 
     @property
     def in_worker(self) -> RankInWorker:
@@ -106,7 +106,7 @@ class TrainingHandle:
     @property
     def has_worker_state(self) -> bool:
         """False where the checkpoint of any process serves all, as under DDP."""
-        return self._trainings.plain_all_reduce is None
+        return not self._trainings.base.plan.is_plain_ddp
 
     @property
     def has_ended(self) -> bool:
@@ -114,10 +114,7 @@ class TrainingHandle:
 
     @property
     def is_inside_averaged(self) -> bool:
-        trainings = self._trainings
-        if trainings.synchronous is not None:
-            return trainings.synchronous.is_inside_averaged
-        return trainings.first is not None and trainings.first.stepper.phase is Phase.AVERAGED
+        return self._trainings.current.is_inside_averaged
 
     def average_of_step(
         self, evaluates: bool, is_final: bool | None = None, asks_once: bool = False
@@ -129,7 +126,7 @@ class TrainingHandle:
             is_final: Whether the run ends with this step. None leaves that to steps().
             asks_once: Lets a site make the further calls of a step without the other sites.
         """
-        return self._trainings.averaged(
+        return self._trainings.settled().averaged(
             lambda training: training.average_of_step(evaluates, is_final, asks_once)
         )
 
@@ -159,22 +156,18 @@ class TrainingHandle:
 
     def start_at(self, steps: int) -> None:
         """Starts the method from a checkpoint that holds nothing of it."""
-        self._trainings.start_for_steps().start_at(steps)
+        current = self._trainings.ready_to_count()
+        current.start_counting()
+        current.counters[0].start_at(steps)
 
     def end_with_average(self) -> None:
         """Follows the run's last update, as in steps(). All processes call it."""
-        for training in self._trainings.running():
-            training.end_with_average()
-        if self._trainings.synchronous is not None:
-            self._trainings.synchronous.end_with_average()
+        self._trainings.settled().end_with_average()
 
     def forget_average(self) -> None:
         """Makes average() exchange the weights again, which the script has changed since."""
-        for training in self._trainings.running():
-            training.stepper.set_average(False)
-        if self._trainings.synchronous is not None:
-            self._trainings.synchronous.average_weights()
+        self._trainings.settled().forget_average()
 
     def after_checkpoint(self) -> None:
         """Reports that the model and the optimizer were loaded from the same checkpoint."""
-        self._trainings.after_checkpoint()
+        self._trainings.engine.after_checkpoint()

@@ -16,7 +16,6 @@ from starling._base.gpu import _device
 from starling._checkpoints._saved_state import has_record
 from starling._ddp._replicas import Replicas
 from starling._loop._obstacles import plannable
-from starling._loop._training import Training
 from starling._loop._training_mixin import TrainingMixin
 from starling._loop._trainings import Trainings
 from starling._method.engine._session import Session
@@ -163,11 +162,6 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
     def _trainings(self) -> Trainings:
         return self._training_set
 
-    @property
-    def _training(self) -> Training | None:
-        """Is None while method="auto" is all-reduce, in which `inner` works by itself."""
-        return self._training_set.first
-
     def _begin_as_ddp(
         self,
         options: Options,
@@ -239,20 +233,10 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         if self._proxy is not None:
             return self._proxy.step(closure)  # It decides whether the torch optimizer steps.
         scale, found_inf = map(vars(self).get, SCALER_ATTRIBUTES)
-        self._trainings.follow_stage(may_communicate=True)
-        if self._training is not None:
-            return self._training.step(closure, scale, found_inf)
-        synchronous = self._trainings.synchronous
-        assert synchronous is not None and self._inner is not None
-        self._trainings.base.check_usable()
-        if found_inf is not None and found_inf:  # All processes see the same overflow.
-            synchronous.count_step()
-            return None
-        if scale is not None:
-            for parameter in parameters_of(self._inner):
-                if parameter.grad is not None:
-                    parameter.grad.div_(scale.to(parameter.device))
-        return self._inner.step() if closure is None else self._inner.step(closure)
+        trainings = self._trainings
+        if trainings.is_open:
+            trainings.current.settle(may_communicate=True)
+        return trainings.current.step_optimizer(self._inner, closure, scale, found_inf)
 
     def zero_grad(self, *arguments: Any, **options: Any) -> None:
         """Resets the gradients, through the torch optimizer if there is one."""
@@ -276,8 +260,8 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
             if replicas := self._trainings.replicas:
                 stack.callback(replicas.set_syncs, replicas.syncs)
                 replicas.set_syncs(False)
-            if self._training is not None:
-                mode = self._training.mode
+            for training in self._trainings.engine.started:
+                mode = training.mode
                 stack.callback(mode.set_syncs, mode.set_syncs(False))
             yield
 
@@ -287,10 +271,7 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
         Workers differ, so an exact resume needs that of every process. As with torch's optimizers,
         the tensors are not copies, and change when training goes on.
         """
-        if self._training is None:
-            assert self._inner is not None
-            return self._inner.state_dict()
-        return self._training.state_dict(at_top=True)
+        return self._trainings.current.state_dict(self._inner)
 
     def load_state_dict(self, state_dict: dict[str, Any]) -> None:
         """Restores what `state_dict` has returned, the model's weights included.
@@ -304,9 +285,7 @@ class Optimizer(TrainingMixin, _torch_internals.Unscaling):
                 "this is not the state_dict of a starling.Optimizer; load that of a torch "
                 "optimizer into the torch optimizer"
             )
-        receiver = self._training or self._inner
-        assert receiver is not None
-        receiver.load_state_dict(state_dict)
+        self._trainings.current.load_state_dict(self._inner, state_dict)
 
     def add_param_group(self, param_group: dict[str, Any]) -> None:
         if self._inner is not None:

@@ -116,7 +116,7 @@ class HookedModel:
             self._device = _device.of(model)
             self._group = model.process_group
             self._replicas = [[rank] for rank in dist.get_process_group_ranks(self._group)]
-            hook = GradientHook(GroupTransport(self._group, self._device), self._group.size())
+            hook = GradientHook(GroupTransport(self._group, self._device))
             self._hooks = {hook: self._group}
             DdpAdapter(hook, self._before_pass).attach(model)
             _torch_internals.leave_hook_out_of_copies(model)
@@ -125,7 +125,8 @@ class HookedModel:
             self._device = units[0].device
             self._group = units[0].replicas
             self._replicas = units[0].ranks_by_replica
-            self._hooks = HsdpAdapter(units, self._device, self._before_pass).hooks
+            hooks = HsdpAdapter(units, self._device, self._before_pass).hooks
+            self._hooks = dict(zip(hooks, [unit.replicas for unit in reversed(units)], strict=True))
         self.is_first = dist.get_rank() == self._replicas[0][0]  # It prints the messages.
         _models_of_process().add(self)
 

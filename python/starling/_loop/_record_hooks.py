@@ -1,4 +1,4 @@
-"""Saves and loads Starling's record in torch's own hooks, while method="auto" is all-reduce."""
+"""Saves and loads Starling's record in torch's own hooks, during a SynchronousTraining."""
 
 from collections.abc import Mapping
 from typing import Any, Protocol
@@ -15,6 +15,7 @@ from starling._checkpoints._saved_state import KEY
 from starling._loop import _obstacles
 from starling._loop._stages import Stages
 from starling._method.plan._stages import Stage
+from starling._model import _optimizer_patch
 from starling._model._parameters import checksum
 
 
@@ -22,6 +23,7 @@ class _Training(Protocol):
     """What the hooks report to, and take a checkpoint's record from."""
 
     steps_made: int
+    was_captured: bool
 
     @property
     def bytes_sent(self) -> int: ...
@@ -69,6 +71,8 @@ class RecordHooks:
     def _after_save(
         self, optimizer: torch.optim.Optimizer, state: dict[str, Any]
     ) -> dict[str, Any]:
+        if _optimizer_patch.is_plain() or self._training.was_captured:
+            return state
         is_flattened, _ = _torch_internals.state_dict_options()
         # A load would merge two stages' records, and flattening repeats a copy for each parameter.
         if _torch_internals.is_loading_optimizer() or (
@@ -77,7 +81,7 @@ class RecordHooks:
             return state
         base = self._stages.base
         base.before_save()
-        _all_reduce_state.prepare_distributed_loads()
+        _all_reduce_state.prepare_distributed_loads(base)
         source = self.loaded_state
         if source is None:
             training = self._training
@@ -92,6 +96,8 @@ class RecordHooks:
         return _saved_state.with_record_of(source, state, at_top=False)
 
     def _before_load(self, _: torch.optim.Optimizer, state: Mapping[str, Any]) -> dict[str, Any]:
+        if _optimizer_patch.is_plain():
+            return _saved_state.without_record(state)
         in_group = _saved_state.in_first_group(state)
         if _torch_internals.broadcasts_optimizer():
             content = [on_host(in_group)]

@@ -9,8 +9,8 @@ import torch
 
 from starling._auto._reading import timed_batches
 from starling._comm._terms import Term
-from starling._loop import _step_loop
 from starling._loop._handle import TrainingHandle
+from starling._loop._kind import LoopRequest
 from starling._loop._trainings import Trainings
 from starling._method._state_transfer import OptionalShare
 from starling._method.engine._elastic_membership import ElasticMembership
@@ -65,9 +65,8 @@ class SiteHandle(TrainingHandle):
     def all_steps(self, total: int, start: int, share: Iterable[object]) -> Iterator[int]:
         """Like steps(), but it also yields the idle steps."""
         idling = Idling(self._trainings.may_idle, is_yielded=True)
-        return _step_loop.steps(
-            self._trainings, total, start, share, find_schedulers=True, idling=idling
-        )
+        request = LoopRequest(total, share, find_schedulers=True, idling=idling)
+        return self._trainings.steps(request, start)
 
     def forbid_idle_steps(self) -> None:
         self._trainings.forbid_idle_steps()

@@ -1,8 +1,8 @@
-"""Takes a model under method="auto" from exact all-reduce to the method that its link needs."""
+"""Sets what the hook sends. Under method="auto" that follows the link, up to local steps."""
 
 import dataclasses
 from collections.abc import Callable
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 import torch
 import torch.distributed as dist
@@ -13,7 +13,7 @@ from starling._auto._stage_report import StageReport
 from starling._base._errors import ConfigError
 from starling._base.gpu import _kernels, _tile_codec
 from starling._checkpoints._saved_state import STAGES
-from starling._comm import _node_group, _nodes
+from starling._comm import _node_group
 from starling._comm._communicator import Call
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._comm._worker_mesh import WorkerMesh
@@ -21,7 +21,6 @@ from starling._ddp._compression_meter import Compression, CompressionMeter
 from starling._ddp._hook import GradientHook
 from starling._ddp._quantized import RankPlacement, needs_exact_gradients, peers_of
 from starling._ddp._replicas import Replicas
-from starling._ddp._transport import GroupTransport
 from starling._loop._tuner import AllReduceTuner, AutoJob
 from starling._method.engine._session import Session
 from starling._method.engine._state_placement import StateSize, has_room_on_gpu
@@ -44,10 +43,15 @@ def bucket_mb_between_hosts(model_bytes: int) -> float:
 
 
 class Wrapper(NamedTuple):
-    """A model's DDP, and the connections among all processes for which its recipe is planned."""
+    """A model's DDP or shards, and the workers for which its method is planned."""
 
     replicas: Replicas
     base: Session
+
+    @property
+    def comm(self) -> ProcessGroupCommunicator:
+        """Connects the processes that hold the same weights."""
+        return self.replicas.comm or cast(ProcessGroupCommunicator, self.base.comm)
 
 
 class Stages:
@@ -62,16 +66,20 @@ class Stages:
         self.wrappers = [wrapper]
         self.base = base  # of the first wrapper
         self.hooks: list[GradientHook] = []  # of the wrappers
-        self._is_sharded = base.options.keeps_mesh
+        self._is_sharded = base.parameters.sharded
+        self._keeps_mesh = base.options.keeps_mesh
+        self._shards = len(base.mesh.worker_ranks) if self._is_sharded else 1
         self._compression: dict[CompressionMeter, None] = {}  # of all hooks so far, in order
         self.entries = [Stage(0, Method.EXACT)]
         self.stays = True  # with all-reduce in the next step
         self._device = base.parameters.device
-        self._layout = _node_group.layout_of_job(self._device)
+        self._layout = _node_group.NodeLayout.of(base.mesh.machines)
         self._recorded = asked.recorded_stages
         if not asked.is_auto:
             bits = base.facts.compressor_bits
-            self._recorded = [Stage(0, Method.QUANTIZED if bits else Method.EXACT, bits=bits)]
+            narrows = base.facts.precision == "BF16"
+            unquantized = Method.BFLOAT16 if narrows else Method.EXACT
+            self._recorded = [Stage(0, Method.QUANTIZED if bits else unquantized, bits=bits)]
         self.is_replayed = self._recorded is not None
         self._allows_local_steps = base.options.local_steps
         self._run_steps = 0
@@ -115,22 +123,40 @@ class Stages:
         return all(replicas.runs_hook for replicas, _ in self.wrappers)
 
     @property
+    def sees_exchanges(self) -> bool:
+        """Whether Starling's communicators carry the gradients, and so time and count them."""
+        return not self._keeps_mesh and (self.runs_hooks or not self.current.method.is_all_reduce)
+
+    @property
+    def comm(self) -> ProcessGroupCommunicator:
+        return self.wrappers[0].comm
+
+    @property
+    def replica_count(self) -> int:
+        return len(self.comm.ranks)
+
+    @property
     def compression(self) -> Compression | None:
-        return CompressionMeter.total(self._compression, len(self.base.mesh.worker_ranks))
+        return CompressionMeter.total(self._compression, self._shards)
 
     def _open_connections(self) -> None:
         """Opens NCCL's for quantized messages while the GPU has room. It is a collective call."""
-        for group in dict.fromkeys(self.wrappers[0].replicas.hooks.values()):
-            rank, machines, _ = self._placement_in(group)
-            if self._is_sharded:
-                GroupTransport(group, self._device).warm_up(peers_of(rank, machines))
-            else:
-                self.base.comm.warm_up(peers_of(rank, machines), 0)
+        wrapper = self.wrappers[0]
+        for hook in {tuple(one.transport.ranks): one for one in wrapper.replicas.hooks}.values():
+            rank, nodes, _ = self._placement_of(hook, wrapper.base)
+            hook.transport.warm_up(peers_of(rank, nodes))
 
-    def _placement_in(self, group: "dist.ProcessGroup") -> RankPlacement:
-        machine_of_rank = _nodes.index_by_rank(self._layout.machines)
-        machines = [machine_of_rank[rank] for rank in dist.get_process_group_ranks(group)]
-        return RankPlacement(group.rank(), machines, self._device)
+    def _placement_of(self, hook: GradientHook, base: Session) -> RankPlacement:
+        """Returns where gradients are summed exactly: in a machine, or in a worker with a DDP."""
+        mesh = base.mesh
+        nodes = mesh.machines
+        if base.options.replicas is not None:
+            nodes = [[*ranks] for ranks in zip(*mesh.peer_groups, strict=True)]
+        node_of_rank = {rank: index for index, node in enumerate(nodes) for rank in node}
+        ranks = hook.transport.ranks
+        return RankPlacement(
+            ranks.index(mesh.rank), [node_of_rank[rank] for rank in ranks], self._device
+        )
 
     def _try_kernels(self) -> None:
         """Loads them before the first exchange. It is a collective call."""
@@ -146,8 +172,7 @@ class Stages:
     def _takes_too_long(self, bits: int = 0) -> bool:
         """Tells that of one all-reduce, which is exact without `bits`. It is a collective call."""
         size = sum(one.numel() * bits // 8 if bits else one.nbytes for one in self._trained())
-        shards = len(self.base.mesh.worker_ranks)
-        return self._new_probe().is_slower_than(_LONGEST_ALL_REDUCE_SECONDS, size // shards)
+        return self._new_probe().is_slower_than(_LONGEST_ALL_REDUCE_SECONDS, size // self._shards)
 
     def _new_probe(self) -> Probe:
         """All shards probe at once, so each sees the share of the link that its gradients get."""
@@ -165,6 +190,11 @@ class Stages:
         return bool(is_named) or wrapper.base.plan.asked.bucket_mb is not None
 
     def _tuned_options(self, wrapper: Wrapper) -> dict[str, float]:
+        """Returns DDP's arguments where the script has given none."""
+        views = {"gradient_as_bucket_view": True} if wrapper.base.plan.is_plain_ddp else {}
+        return self._bucket_options(wrapper) | views
+
+    def _bucket_options(self, wrapper: Wrapper) -> dict[str, float]:
         if self._names_buckets(wrapper):
             named_mb = wrapper.base.plan.asked.bucket_mb
             return {} if named_mb is None else {"bucket_cap_mb": named_mb}
@@ -177,17 +207,21 @@ class Stages:
 
     def _connect_job(self, wrapper: Wrapper) -> None:
         replicas, base = wrapper
-        if self._is_sharded:
+        if self._keeps_mesh:
             replicas.use_hsdp_hooks(self._device)
-            return
-        assert isinstance(base.comm, ProcessGroupCommunicator)
-        replicas.use_hook(base.comm, base)
-        replicas.connect(dist.group.WORLD, self._tuned_options(wrapper))
+        elif self._is_sharded:
+            replicas.use_fsdp_hooks(wrapper.comm, base)
+        else:
+            among = base.options.process_group
+            has_groups = base.options.replicas is not None
+            comm = self._connect(among, self._device) if has_groups else wrapper.comm
+            replicas.use_hook(comm, base)
+            replicas.connect(among or dist.group.WORLD, self._tuned_options(wrapper))
 
     def share(self, other: "Stages") -> None:
         """Takes over the wrappers of `other`."""
-        if self._is_sharded != other._is_sharded:
-            raise ConfigError("an optimizer trains a sharded module and one that is not sharded")
+        if (self._is_sharded, self._keeps_mesh) != (other._is_sharded, other._keeps_mesh):
+            raise ConfigError("an optimizer trains modules that are not sharded alike")
         other.close()
         self.wrappers += other.wrappers
         self._may_quantize &= other._may_quantize
@@ -200,17 +234,14 @@ class Stages:
         self._set_hooks()
 
     def _set_hooks(self) -> None:
-        groups = {
-            hook: group for one in self.wrappers for hook, group in one.replicas.hooks.items()
-        }
-        self.hooks = [*groups]
-        placements = {group: self._placement_in(group) for group in set(groups.values())}
+        self.hooks = [hook for wrapper in self.wrappers for hook in wrapper.replicas.hooks]
         stage = self.current
         if stage.method is Method.QUANTIZED and not self._may_quantize:
             stage = Stage(stage.at_step, Method.EXACT)
-        for hook, group in groups.items():
-            self._compression[hook.compression] = None
-            hook.set_stage(stage, placements[group], self.base.facts.seed)
+        for replicas, base in self.wrappers:
+            for hook in replicas.hooks:
+                self._compression[hook.compression] = None
+                hook.set_stage(stage, self._placement_of(hook, base), self.base.facts.seed)
         self._advise_on_zero()
         self._restart_tuner()
 
@@ -234,7 +265,7 @@ class Stages:
         if entries[-1].method is Method.QUANTIZED and not self.is_replayed:
             entries = self._with_allowed_codec(entries, step)
         stages = [*entries, *(self._recorded or ())]
-        if self._is_sharded and not all(one.method.is_all_reduce for one in stages):
+        if self._keeps_mesh and not all(one.method.is_all_reduce for one in stages):
             raise ConfigError(f"this checkpoint or history is of local steps, but {_SHARDED}")
         has_other_buckets = entries[-1].bucket_mb != self.current.bucket_mb
         self.entries = list(entries)
@@ -262,8 +293,8 @@ class Stages:
         self.restore([*earlier, stage], stage.at_step)
 
     def note_optimizer(self, optimizer: torch.optim.Optimizer, step: int) -> None:
-        machine_of_rank = _nodes.index_by_rank(self._layout.machines)
-        if len({machine_of_rank[rank] for rank in ranks_of_zero(optimizer)}) > 1:
+        ranks = set(ranks_of_zero(optimizer))
+        if sum(not ranks.isdisjoint(machine) for machine in self._layout.machines) > 1:
             self._has_zero_across_nodes = True
             self._advise_on_zero()
         if self._may_quantize and needs_exact_gradients(optimizer):
@@ -290,7 +321,7 @@ class Stages:
         """Spares a very slow link the first stage. It is a collective call."""
         self._is_link_very_slow = False
         self.stays = True
-        if not self._is_sharded and self._takes_too_long(_FIRST_BITS):
+        if not self._keeps_mesh and self._takes_too_long(_FIRST_BITS):
             if obstacle := find_obstacle():
                 self._report.tell_obstacle(obstacle)
             elif self._allows_local_steps:
@@ -316,7 +347,7 @@ class Stages:
 
     def measure(self, steps: int, find_obstacle: Callable[[], str]) -> None:
         """Follows a step that all processes have made, after which the run has made `steps`."""
-        stage = self._tuner.end_step(self, steps, None if self._is_sharded else find_obstacle)
+        stage = self._tuner.end_step(self, steps, None if self._keeps_mesh else find_obstacle)
         if stage is not None:
             self._begin(stage)
 
@@ -346,8 +377,8 @@ class Stages:
         return ProcessGroupCommunicator(mesh, (), sends_from, timeout, False, in_pieces=False)
 
     def _node_group(self) -> "dist.ProcessGroup | None":
-        """Returns None if each node has one process."""
-        has_replicas = len(self._layout.parts[0]) > 1
+        """Returns None if each node has one process, or the workers are sharded."""
+        has_replicas = len(self._layout.parts[0]) > 1 and not self._is_sharded
         return _node_group.group_of_node(self._device) if has_replicas else None
 
     def probe(self) -> ProbeResult:
@@ -355,7 +386,7 @@ class Stages:
         link = probe.time_link()
         if self._node_time_share is None:  # Connecting the node takes long.
             self._node_time_share = 0
-            if not self._is_sharded and (group := self._node_group()) is not None:
+            if (group := self._node_group()) is not None:
                 node = self._connect(group, self._device)
                 self._node_time_share = probe.time_share_of_node(node.sum, link)
                 node.close(wait=True)
@@ -372,7 +403,7 @@ class Stages:
             node=[
                 0 if self.is_on_one_machine else node_of_rank[rank] for rank in self._first_ranks
             ],
-            recipe=None if self._is_sharded else LocalSteps.of(self.base.facts),
+            recipe=None if self._keeps_mesh else LocalSteps.of(self.base.facts),
             may_merge_buckets=not any(map(self._keeps_buckets, self.wrappers)),
             may_quantize=self._may_quantize,
             run_steps=self._run_steps,
@@ -384,17 +415,16 @@ class Stages:
         """A job that fits its GPUs under all-reduce must not run out of memory at the change."""
         if self.base.options.offload is not None or self._device.type != "cuda":
             return False
-        processes = self.node_of_rank.count(0)
+        processes = self._shards if self._is_sharded else self.node_of_rank.count(0)
         params = self._trained()
         item_size = max(4, params[0].element_size())
         size = StateSize(
             elements=-(-sum(parameter.numel() for parameter in params) // processes),
             item_size=item_size,
             is_narrow=self.base.facts.has_bfloat16_state and item_size == 4,
-            has_lanes=processes > 1,
+            has_lanes=processes > 1 and not self._is_sharded,
         )
-        rows = self.base.comm.checked_barrier(Call.PROBE, has_room_on_gpu(size, self._device))
-        return not all(has_room for (has_room,) in rows)
+        return not all(self.base.mesh.gather(lambda: has_room_on_gpu(size, self._device)))
 
     def connect_workers(self) -> None:
         """Puts a DDP over each worker in the place of that over the job, in a collective call."""
@@ -413,8 +443,10 @@ class Stages:
         options = dataclasses.replace(options, moves_weights=False)
         if self.current.method is Method.PROCESSES:
             return options
-        group = self._node_group()
         offload = True if self.current.offloads else options.offload
+        if self._is_sharded:
+            return dataclasses.replace(options, offload=offload)
+        group = self._node_group()
         return dataclasses.replace(
             options, group=group, replicas=group, offload=offload, takes_over=True
         )

@@ -1,7 +1,7 @@
-"""The training of method="auto" while that is all-reduce, in which no engine runs.
+"""Training in which DDP or FSDP2 averages the gradients through the hook, and no engine runs.
 
-DDP averages the gradients, and the script's optimizers step by themselves. This watches them, in
-order to count the steps, to compare the weights now and then, and to choose the next stage.
+The script's optimizers step by themselves. This watches them, in order to count the steps, to
+compare the weights now and then, and under method="auto" to choose the next stage.
 """
 
 import contextlib
@@ -9,14 +9,16 @@ import dataclasses
 import functools
 import math
 import weakref
-from collections.abc import Iterator
-from typing import Any
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any, cast
 
 import torch
+import torch.distributed as dist
 from torch.utils.hooks import RemovableHandle
 
 from starling._base import _timeline, _torch_internals, _warnings
-from starling._base._errors import RunError
+from starling._base._errors import ConfigError, RunError
+from starling._base.gpu._pieces import on_host
 from starling._checkpoints import _all_reduce_state
 from starling._checkpoints._all_reduce_state import LoadedRecord
 from starling._checkpoints._saved_state import KEY, StepSource
@@ -25,17 +27,25 @@ from starling._ddp import _equal_weights
 from starling._ddp._replicas import Replicas
 from starling._loop import _discovery, _obstacles
 from starling._loop._active_optimizers import ActiveOptimizers
+from starling._loop._by_worker import ByWorker
+from starling._loop._engine_trainings import start_training
+from starling._loop._kind import Block, LoopRequest, Owner
 from starling._loop._record_hooks import RecordHooks
 from starling._loop._stages import Stages
 from starling._method._buffers import BufferSync
-from starling._method._step_clock import StepClock
-from starling._method.plan._options import Options
+from starling._method._state_transfer import check_share
+from starling._method.engine._kept_average import restore_buffers
+from starling._method.plan._run_length import known_steps
 from starling._method.plan._stages import Method, Stage
 from starling._model import _cuda_graphs, _hooks, _optimizer_patch, _optimizer_state
 from starling._model._script_time import script_clock
-from starling._model._wrapper_optimizers import inner_optimizers
+from starling._model._wrapper_optimizers import inner_optimizers, parameters_of
 from starling._profiling._profile import Profiler
 from starling._stepping import _schedulers
+from starling._stepping._mode import no_step_error
+
+if TYPE_CHECKING:
+    from torch.distributed.algorithms.join import JoinHook
 
 
 def _note_gradient(profiler: Profiler, index: int, _: torch.Tensor) -> None:
@@ -55,12 +65,12 @@ class _Watched:
 
 
 class SynchronousTraining:
-    """Watches the optimizers of the wrappers in `stages`. It keeps `owners` alive, as they do."""
+    """The TrainingKind of the wrappers in `stages`. It keeps their owners alive, as they do it."""
 
-    def __init__(self, stages: Stages, options: Options, owner: object, clock: StepClock) -> None:
+    def __init__(self, stages: Stages, owner: Owner) -> None:
         self.stages = stages
-        self.owners = [owner]
-        self._clocks = [clock]
+        self._owners = [owner]
+        self.was_captured = False  # by a CUDA graph, whose replays are steps that nobody counts
         self.steps_made = 0
         self._resumed_at = 0
         self.step_source = StepSource.UNKNOWN
@@ -69,7 +79,6 @@ class SynchronousTraining:
         self.is_inside_averaged = False
         self.profiler: Profiler | None = None
         self._profile_hooks: list[RemovableHandle] = []
-        self._options = options
         self._watched: weakref.WeakKeyDictionary[torch.optim.Optimizer, _Watched]
         self._watched = weakref.WeakKeyDictionary()
         self._active = ActiveOptimizers()
@@ -83,44 +92,78 @@ class SynchronousTraining:
         self._next_check = 1
         self._earlier_bytes = 0
         self._is_average = False
+        self._has_loop = False  # over steps()
         self._set_pass_callbacks()
 
     @property
-    def optimizers(self) -> list[torch.optim.Optimizer]:
-        return list(self._watched)
+    def step(self) -> int:
+        is_uncounted = self.was_captured or not (self.updates or self._has_loop)
+        if self.stages.base.plan.is_plain_ddp and is_uncounted:
+            if self.was_captured or self.step_source is StepSource.UNKNOWN:
+                # Such checkpoints have no record, but most optimizers count their updates.
+                counts = [_optimizer_state.update_count(one.state) for one in self._watched]
+                return max([self.steps_made, *counts]) if counts else self.passes
+        return self.steps_made
+
+    @property
+    def counters(self) -> list["SynchronousTraining"]:
+        return [self]
 
     @property
     def bytes_sent(self) -> int:
         return self._earlier_bytes + sum(hook.bytes_sent for hook in self.stages.hooks)
 
-    def share(self, other: "SynchronousTraining") -> None:
+    def take(self, owner: Owner, optimizer: torch.optim.Optimizer) -> None:
+        if optimizer in owner.optimizers:
+            return
+        owners: list[Owner] = _discovery.owners_of(optimizer)
+        if len({(type(one.current), one.base.facts.method) for one in owners}) > 1:
+            raise ConfigError(_discovery.DIFFERENT_METHODS)
+        common = cast(SynchronousTraining, owners[0].current)
+        for one in owners:
+            one.optimizers.add(optimizer)
+            if one.current is not common:
+                common._share(cast(SynchronousTraining, one.current))
+        common._watch(optimizer)
+        _discovery.warn_of_unwrapped_parameters(optimizer)
+
+    def _share(self, other: "SynchronousTraining") -> None:
         """Takes over the wrappers of `other`, whose models one optimizer trains with these."""
-        optimizers = other.optimizers
-        other.release()
+        optimizers = [*other._watched]
+        other._release()
         self.stages.share(other.stages)
-        self.owners += other.owners
-        self._clocks += other._clocks
+        self._owners += other._owners
+        for owner in other._owners:
+            owner.share(self, self.stages)
         self._obstacle = self._obstacle or other._obstacle
         self._set_pass_callbacks()
         for optimizer in optimizers:
-            self.watch(optimizer)
+            self._watch(optimizer)
 
     def _set_pass_callbacks(self) -> None:
         for replicas, _ in self.stages.wrappers:
-            replicas.call_before_passes(None if self._is_settled else _hooks.weakly(self.settle))
+            replicas.call_before_passes(None if self._is_settled else _hooks.weakly(self._agree))
 
-    def rule_out_local_steps(self, obstacle: str) -> None:
+    def stay_synchronous(self, obstacle: str) -> bool:
         self._obstacle = obstacle
+        return True
 
     # Checkpoints.
 
-    def watch(self, optimizer: torch.optim.Optimizer) -> None:
+    def _watch(self, optimizer: torch.optim.Optimizer) -> None:
         if optimizer not in self._watched and _torch_internals.takes_hooks(optimizer):
             self.stages.note_optimizer(optimizer, self.steps_made)
             step_hook = optimizer.register_step_post_hook(self._after_step)
             self._watched[optimizer] = _Watched(
                 RecordHooks(optimizer, self, self.stages), step_hook
             )
+            _optimizer_patch.set_step_listener(optimizer, self.before_unpatched_step)
+
+    def state_dict(self, inner: torch.optim.Optimizer | None) -> dict[str, Any]:
+        return cast(torch.optim.Optimizer, inner).state_dict()
+
+    def load_state_dict(self, inner: torch.optim.Optimizer | None, state: dict[str, Any]) -> None:
+        cast(torch.optim.Optimizer, inner).load_state_dict(state)
 
     @property
     def _record_hooks(self) -> list[RecordHooks]:
@@ -158,7 +201,7 @@ class SynchronousTraining:
     def saved_stages(self) -> list[Stage]:
         return self._loaded.stages if self._loaded else self.stages.entries
 
-    def settle(self) -> None:
+    def _agree(self) -> None:
         """Compares the processes' steps, and takes the loaded stage if it suits this job."""
         if self._is_settled:
             return
@@ -167,7 +210,7 @@ class SynchronousTraining:
         entries = self.saved_stages
         with base.abort_on_error():
             stage = list(Method).index(entries[-1].method), entries[-1].bits
-            rows = base.comm.checked_barrier(Call.FIRST_STEP, self.steps_made, *stage)
+            rows = stages.comm.checked_barrier(Call.FIRST_STEP, self.steps_made, *stage)
             for worker, row in enumerate(rows):
                 if row != rows[0]:
                     raise RunError(
@@ -175,6 +218,7 @@ class SynchronousTraining:
                         f"{rows[0][0]}; all workers load a state of the same step and run"
                     )
             is_between_nodes = entries[-1].method not in (Method.EXACT, Method.PROCESSES)
+            is_between_nodes &= entries[-1].method.is_all_reduce or not base.parameters.sharded
             if is_between_nodes and stages.is_on_one_machine and not stages.is_replayed:
                 self._return_to_all_reduce()
                 entries = [Stage(self.steps_made, Method.EXACT)]
@@ -190,9 +234,9 @@ class SynchronousTraining:
         if not any(hooks.has_local_steps_loaded for hooks in self._record_hooks):
             return
         base = self.stages.base
-        self.average_weights()
+        self.forget_average()
         for optimizer in self._in_common_order():
-            _equal_weights.broadcast_state(optimizer, 0, base.parameters.device)
+            _equal_weights.broadcast_state(optimizer, 0, base.parameters.device, None)
         if base.mesh.is_first:
             _warnings.warn(
                 "the checkpoint is of local steps between nodes. On one machine the run goes on "
@@ -206,20 +250,19 @@ class SynchronousTraining:
         """Whether the next step needs nothing but DDP."""
         return self._is_settled and self.stages.stays
 
-    @property
-    def has_load(self) -> bool:
-        return self._loaded is not None
+    def needs_settling(self, is_training: bool) -> bool:
+        return not self.is_steady and (is_training or self._loaded is not None)
 
-    def is_change_due(self, may_communicate: bool) -> bool:
-        """Returns whether to switch to local steps.
+    def settle(self, may_communicate: bool) -> None:
+        if self._is_change_due(may_communicate):
+            self._change_to_local_steps()
 
-        After a load, or with `may_communicate`, it may run a barrier, so all ranks must call it.
-        """
+    def _is_change_due(self, may_communicate: bool) -> bool:
         stages = self.stages
         if self._stepping is not None:  # The forward pass is that of a closure.
             return False
         if not self._is_settled and (may_communicate or self._loaded or stages.may_skip_all_reduce):
-            self.settle()
+            self._agree()
         if stages.may_skip_all_reduce:
             stages.skip_all_reduce(self.steps_made, self._find_obstacle)
         return not (stages.current.method.is_all_reduce or self.is_in_join)
@@ -233,12 +276,31 @@ class SynchronousTraining:
 
         def find() -> str:
             return self._obstacle or _obstacles.find(
-                base, self._options, self._models(), self._in_common_order()
+                base, self._owners[0].options, self._models(), self._in_common_order()
             )
 
         return max(base.mesh.gather(find))
 
-    def hand_over(self) -> dict[torch.optim.Optimizer, dict[str, Any]]:
+    def _change_to_local_steps(self) -> None:
+        """Resumes the recipe from each optimizer's record, as from a checkpoint of this step."""
+        own_weights = {}
+        if any(hooks.have_weights_changed() for hooks in self._record_hooks):
+            state = self.stages.base.model.state_dict().items()
+            own_weights = {name: value.to("cpu", copy=True) for name, value in state}
+        optimizers = [*self._watched]
+        records = self._hand_over()
+        self.stages.connect_workers()
+        for owner in self._owners:
+            owner.change_to_engine(self.stages.options_of_recipe(owner.options))
+        for optimizer in optimizers:
+            for owner in _discovery.owners_of(optimizer):
+                owner.current.take(owner, optimizer)
+        for optimizer, record in records.items():
+            start_training(optimizer, loaded=record)
+        if own_weights:
+            self.stages.base.model.load_state_dict(own_weights)
+
+    def _hand_over(self) -> dict[torch.optim.Optimizer, dict[str, Any]]:
         """Ends this training, and returns the record from which each optimizer's is to resume."""
         loaded: dict[torch.optim.Optimizer, Any] = {
             inner: watched.record_hooks.loaded_state
@@ -256,13 +318,10 @@ class SynchronousTraining:
                 optimizer.state, self.steps_made, self.stages.entries, bytes_sent
             )
             records[optimizer] = loaded.get(optimizer, {"param_groups": [{KEY: own}]})
-        self.release()
+        self._release()
         return records
 
-    def has_other_weights_than_loaded(self) -> bool:
-        return any(hooks.have_weights_changed() for hooks in self._record_hooks)
-
-    def release(self) -> None:
+    def _release(self) -> None:
         for optimizer, watched in self._watched.items():
             _optimizer_patch.set_step_listener(optimizer, None)
             watched.step_hook.remove()
@@ -272,16 +331,15 @@ class SynchronousTraining:
             self.profiler.cancel("all-reduce has ended before all steps were recorded")
             self.set_profiler(None)
 
-    def remove(self, owner: object, replicas: Replicas) -> None:
-        """Goes on with the other wrappers, if there are any."""
-        if len(self.owners) > 1:
-            self.owners.remove(owner)
-            self.stages.remove(replicas)
+    def remove(self, owner: Owner) -> None:
+        if len(self._owners) > 1:
+            self._owners.remove(owner)
+            self.stages.remove(cast(Replicas, owner.replicas))
         else:
             for optimizer, watched in self._watched.items():
                 if watched.has_stepped:
                     _discovery.set_retired(optimizer, True)
-            self.release()
+            self._release()
             self.stages.close()
 
     def set_profiler(self, profiler: Profiler | None) -> None:
@@ -309,28 +367,53 @@ class SynchronousTraining:
         references = self._active.references
         return not references or references[0]() in (optimizer, None)
 
-    def before_step(self, optimizer: torch.optim.Optimizer) -> bool:
-        """Returns True if this step belongs to the recipe, which has yet to start."""
+    def before_forward(self, syncs: bool) -> None:
+        if self.profiler is not None:
+            self.profiler.add(_timeline.FORWARD)
+
+    def step_optimizer(
+        self,
+        inner: torch.optim.Optimizer | None,
+        closure: Callable[[], Any] | None,
+        scale: torch.Tensor | None,
+        found_inf: torch.Tensor | None,
+    ) -> Any:
+        assert inner is not None
+        self.stages.base.check_usable()
+        if found_inf is not None and found_inf:  # All processes see the same overflow.
+            self._count_step()
+            return None
+        if scale is not None:
+            for parameter in parameters_of(inner):
+                if parameter.grad is not None:
+                    parameter.grad.div_(scale.to(parameter.device))
+        return inner.step() if closure is None else inner.step(closure)
+
+    def before_unpatched_step(self, optimizer: torch.optim.Optimizer) -> None:
         watched = self._watched.get(optimizer)
         if watched is None or self._only_allocates(optimizer):
-            return False
+            return
         watched.has_been_called = True
         if self._stepping not in (None, optimizer):
-            return False
+            return
         if self.is_inside_averaged:
             raise RunError("step() was called inside averaged(), where the model is the average")
         base = self.stages.base
         if base.has_ended or base.comm.has_aborted:
             base.check_usable()
-        if base.plan.on_gpu and _cuda_graphs.is_capturing(base.parameters.device):
-            if base.mesh.workers > 1:  # Its replays would count no step, and compare no weights.
+        if self._is_capturing:
+            if base.mesh.workers > 1 and not base.plan.is_plain_ddp:
                 _cuda_graphs.refuse_captured_step()
+            self.was_captured = True
+        elif not self.updates:
+            self._resumed_at = self.steps_made = self.step
         base.comm.progress.record_thread()
         # A further optimizer finishes the step after which the change was chosen.
         if not self.is_steady and self._counts_steps(optimizer):
             self._stepping = None
-            if self.is_change_due(may_communicate=True):
-                return True
+            if self._is_change_due(may_communicate=not self.was_captured):
+                self._change_to_local_steps()  # The optimizer's new patch receives this step.
+                return
         if not self._has_new_mean(optimizer):
             self._check_passes_have_ended()
         self._stepping = optimizer
@@ -340,7 +423,11 @@ class SynchronousTraining:
                 self.stages.time_exchange_of_optimizer(has_begun=True)
         if self.profiler is not None:
             self.profiler.add(_timeline.BEGIN, _timeline.OPTIMIZER)
-        return False
+
+    @property
+    def _is_capturing(self) -> bool:
+        base = self.stages.base
+        return base.plan.on_gpu and _cuda_graphs.is_capturing(base.parameters.device)
 
     def _only_allocates(self, optimizer: torch.optim.Optimizer) -> bool:
         return not optimizer.state and _optimizer_state.only_allocates(optimizer, self.passes > 0)
@@ -384,38 +471,57 @@ class SynchronousTraining:
             self._check_passes_have_ended()
             self._check_weights(were_averaged=False)
         if self._counts_steps(optimizer):
-            self.count_step()
+            self._count_step()
 
-    def begin_loop(self) -> None:
+    def start_counting(self) -> None:
+        if not self._watched and self.stages.base.plan.asked.is_auto:
+            raise ConfigError(_discovery.NO_OPTIMIZER)
+
+    def begin_loop(self, owner: Owner, total: int) -> None:
         """A new optimizer for the same parameters begins a new run of steps()."""
+        self.start_counting()
+        self._has_loop = True
+        self.stages.set_run_steps(known_steps(total))
         unused = [one for one, watched in self._watched.items() if not watched.has_been_called]
         if self.step_source is not StepSource.RECORD or self._steps_since_load:
             if self._active.has_successor(unused):
                 self._active = ActiveOptimizers()
                 self._resume_at(0, StepSource.UNKNOWN)
 
-    @contextlib.contextmanager
-    def iteration(self) -> Iterator[int]:
-        """Encloses one of steps(), which counts also if GradScaler has skipped the update."""
-        step = self.steps_made
-        passes = self.passes
-        self.is_in_iteration = True
-        try:
-            yield step
-        finally:
-            self.is_in_iteration = False
-        if self.steps_made == step and self.passes > passes and self._watched:
-            self.count_step()
+    def steps(self, owner: Owner, request: LoopRequest) -> Iterator[int]:
+        return self._steps(owner, request._replace(share=check_share(request.share, is_sent=False)))
 
-    def count_step(self) -> None:
+    def _steps(self, owner: Owner, request: LoopRequest) -> Iterator[int]:
+        while owner.current is self and self.steps_made < request.total:
+            if owner.is_open:
+                self.settle(may_communicate=True)
+            if owner.current is not self:
+                break
+            step = self.steps_made
+            passes = self.passes
+            self.is_in_iteration = True
+            try:
+                yield step
+            finally:
+                self.is_in_iteration = False
+            if owner.current is self and self.steps_made == step:
+                if self.passes == passes and not self.was_captured:
+                    raise no_step_error(step)
+                self._count_step()  # GradScaler has skipped the update, or a graph has made it.
+        if owner.current is not self:
+            yield from owner.current.steps(owner, request)
+        elif 0 < self.steps_made == request.total and not self.is_in_join:
+            self.end_with_average()
+
+    def _count_step(self) -> None:
         self.steps_made += 1
         self.updates += 1
         are_all_in_step = self._are_all_in_step
         self._earlier_passes = self.passes
         self._steps_since_load += 1
         self._is_average = False
-        for clock in self._clocks:
-            clock.end_step(self.steps_made)
+        for owner in self._owners:
+            owner.clock.end_step(self.steps_made)
         stages = self.stages
         stages.begin_step(self.steps_made)
         if self._steps_since_load >= self._next_check:
@@ -435,68 +541,81 @@ class SynchronousTraining:
                 stages.measure(self.steps_made, self._find_obstacle)
 
     def _check_weights(self, were_averaged: bool = True, reads_all: bool = False) -> None:
-        base = self.stages.base
-        if self._are_all_active and base.mesh.workers > 1:
-            self.settle()
-            with base.abort_on_error(), script_clock.stopped():
-                _equal_weights.check(base.comm, self._parameters(), were_averaged, reads_all)
+        if not self._are_all_active or self._is_capturing or self.stages.replica_count == 1:
+            return
+        self._agree()
+        for wrapper in self.stages.wrappers:
+            with wrapper.base.abort_on_error(), script_clock.stopped():
+                parameters = wrapper.replicas.shared_parameters()
+                _equal_weights.check(wrapper.comm, parameters, were_averaged, reads_all)
 
     def skip_step(self) -> None:
-        self.settle()
+        self._agree()
         base = self.stages.base
         if self._are_all_in_step:
             with base.abort_on_error():
-                base.comm.checked_barrier(Call.SKIP)
+                self.stages.comm.checked_barrier(Call.SKIP)
         for parameter in self._parameters():
             parameter.grad = None
-        self.count_step()
+        self._count_step()
 
     # Averages.
 
-    def average_weights(self) -> None:
-        """Takes the mean, where the processes are known to have different weights."""
+    def forget_average(self) -> None:
+        """Takes the mean at once, because average() would only compare the weights."""
         self.stages.base.model_sync().mean([parameter.data for parameter in self._parameters()])
 
     def end_with_average(self) -> None:
         if not self._is_average:
             self._check_weights(reads_all=True)
 
-    def _equalize_buffers(self) -> list[tuple[torch.Tensor, torch.Tensor]]:
-        """Returns the buffers that DDP leaves to each process, with their earlier values."""
+    def _equalize_buffers(self, keeps_own: bool) -> list[dict[str, torch.Tensor]]:
+        """With `keeps_own`, returns copies of each model's buffers from before their average."""
         self.stages.base.check_usable()
         for replicas, _ in self.stages.wrappers:
             replicas.share_buffers()
         self._check_weights(reads_all=True)
-        own = []
-        for replicas, base in self.stages.wrappers:
-            if not base.options.broadcast_buffers:
-                buffers = BufferSync(replicas.module, base.parameters.device)
-                own += [(buffer, buffer.clone()) for buffer in buffers.averaged_buffers()]
+        wrappers = self.stages.wrappers if keeps_own else []
+        own = [on_host(base.parameters.buffers(), copy=True) for _, base in wrappers]
+        for wrapper in self.stages.wrappers:
+            base = wrapper.base
+            if base.parameters.sharded or not base.options.broadcast_buffers:
                 with base.abort_on_error():
-                    buffers.average(base.comm)
+                    BufferSync(base.model, base.parameters.device).average(wrapper.comm)
         return own
 
-    def average(self) -> None:
+    def average(self, exact: bool) -> None:
         if not (self._is_average or self.is_inside_averaged):
-            self._equalize_buffers()
+            self._equalize_buffers(keeps_own=False)
         self._is_average = True
 
     @contextlib.contextmanager
-    def averaged(self) -> Iterator[None]:
+    def averaged(self, of_training: Callable[[Any], Block]) -> Iterator[None]:
         was_inside = self.is_inside_averaged
-        own = [] if self._is_average or was_inside else self._equalize_buffers()
+        own = [] if self._is_average or was_inside else self._equalize_buffers(keeps_own=True)
         self.is_inside_averaged = True
         try:
             yield
         finally:
             self.is_inside_averaged = was_inside
             if not self._is_average:
-                for buffer, values in own:
-                    buffer.copy_(values)
+                for (_, base), copies in zip(self.stages.wrappers, own, strict=False):
+                    restore_buffers(base.parameters, copies)
 
-    def mean_gradient_norm(self) -> float | None:
+    # Measurements.
+
+    def distance_to_average(self) -> float:
+        return 0
+
+    def by_worker(self) -> ByWorker:
+        if not self.updates:
+            return ByWorker({}, {}, {})
         norms = [replicas.mean_gradient_norm() for replicas, _ in self.stages.wrappers]
-        return None if None in norms else math.hypot(*filter(None, norms))
+        norm = None if None in norms else math.hypot(*filter(None, norms))
+        return ByWorker.of_all_reduce(self.stages.base.facts.workers, norm)
+
+    def gradient_group(self) -> "dist.ProcessGroup | None":
+        return dist.group.WORLD
 
     # Uneven inputs.
 
@@ -516,16 +635,25 @@ class SynchronousTraining:
         has_pass = self.passes > self._earlier_passes
         return self._are_all_active and (has_pass or not self.is_in_join)
 
-    def after_join(self) -> None:
+    def join(self, owner: Owner, throws: bool, of_active: bool) -> Block:
+        return cast(Replicas, owner.replicas).join(throws, of_active, self._after_join)
+
+    def join_hook(self, owner: Owner, of_active: bool) -> "JoinHook":
+        self.start_counting()
+        return cast(Replicas, owner.replicas).join_hook(of_active, self._after_join)
+
+    def _after_join(self) -> None:
         """Gives the processes that have finished early the others' step, moments and schedule."""
         base = self.stages.base
-        rows = base.comm.checked_barrier(Call.JOIN, self.steps_made, self._steps_since_load)
+        comm = self.stages.comm
+        rows = comm.checked_barrier(Call.JOIN, self.steps_made, self._steps_since_load)
         if any(row != rows[0] for row in rows):
             self.steps_made, self._steps_since_load = max(rows)
             self._next_check = self._steps_since_load + 1
-            source = rows.index(max(rows))
+            source = comm.ranks[rows.index(max(rows))]
+            group = base.options.process_group
             for optimizer in self._in_common_order():
-                _equal_weights.broadcast_state(optimizer, source, base.parameters.device)
+                _equal_weights.broadcast_state(optimizer, source, base.parameters.device, group)
                 _schedulers.broadcast(optimizer.param_groups, source, base.mesh)
         self._earlier_passes = self.passes
         self.stages.after_join(self.steps_made)

@@ -123,11 +123,6 @@ class Training:
         has_trained = self.stepper.steps != self.stepper.resumed_at
         return not (has_trained or self.session.membership.has_joined)
 
-    @property
-    def has_loaded_weights(self) -> bool:
-        """Whether load_state_dict() has changed the model since the last step."""
-        return any(self._reconciler.changed())
-
     def on_close(self, callback: Callable[[], None]) -> None:
         self._on_close.append(callback)
 
@@ -165,7 +160,6 @@ class Training:
             self._drift_check = ReplicaDriftCheck(self.stepper, self.averager, synchronized)
             self._collective_check = ScriptCollectiveCheck(session.mesh, session.facts.every_steps)
         self.is_running = True
-        # A training that only averages gradients has neither, and never saves or loads.
         self._torch_state = cast(StateDictMethods, optimizer or base_state)
         if optimizer is None:
             return

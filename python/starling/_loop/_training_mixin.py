@@ -7,7 +7,8 @@ from typing import Any
 
 import torch
 
-from starling._loop import _metrics, _step_loop
+from starling._loop import _metrics
+from starling._loop._kind import LoopRequest
 from starling._loop._trainings import Trainings
 from starling._profiling import _profile
 from starling._stepping._steps import Idling
@@ -48,7 +49,7 @@ class TrainingMixin:
                 multiple of 50. The site's data then gets less weight.
         """
         idling = Idling(is_allowed=idle_steps and self._trainings.may_idle, is_yielded=False)
-        return _step_loop.steps(self._trainings, total, start, share, find_schedulers, idling)
+        return self._trainings.steps(LoopRequest(total, share, find_schedulers, idling), start)
 
     def skip_step(self) -> None:
         """Takes the place of the optimizers' `step()` where this worker leaves it out.
@@ -56,7 +57,7 @@ class TrainingMixin:
         The worker drops its gradients, and still mixes. Processes that average their gradients in
         every step, as under all-reduce, must all skip.
         """
-        self._trainings.skip_step()
+        self._trainings.settled(may_communicate=True).skip_step()
 
     def add_tokens(self, tokens: float) -> None:
         """Adds to this process's weight in DiLoCo's next outer step. Call it before `step`."""
@@ -93,7 +94,7 @@ class TrainingMixin:
                 before its last iteration, unless an earlier step's call has given the same outer
                 model. Otherwise the default gives the result of `average`.
         """
-        with self._trainings.averaged(lambda training: training.averaged(exact)):
+        with self._trainings.settled().averaged(lambda training: training.averaged(exact)):
             yield self._trainings.model
 
     def average(self, *, exact: bool = False) -> None:
@@ -107,7 +108,7 @@ class TrainingMixin:
                 outer model in four bits. With True they send their whole weights, as they
                 do with any other method, or if the script constrains its weights.
         """
-        self._trainings.average(exact)
+        self._trainings.settled().average(exact)
 
     def profile(
         self,
@@ -166,7 +167,7 @@ class TrainingMixin:
     @property
     def bytes_sent(self) -> int:
         """The payload that this process has sent for training so far, without buffers."""
-        return self._trainings.bytes_sent
+        return self._trainings.searched().bytes_sent
 
     def metrics(self) -> dict[str, float]:
         """Returns a flat dict for an experiment tracker. It waits for no other process.

@@ -27,9 +27,8 @@ class InPlaceParameters(CopiedParameters):
 
     _x_views: list[torch.Tensor]
 
-    def _allocate_vectors(self, gradients_only: bool) -> None:
-        if not gradients_only:
-            self.check_untied()
+    def _allocate_vectors(self) -> None:
+        self.check_untied()
         self._x_is_stale = True
         size = self._size * torch.finfo(self._engine_dtype).bits // 8
         scattered = _device.Scattered(self._engine_dtype, self._parts)
@@ -106,8 +105,8 @@ class InPlaceParametersWithGradients(InPlaceParameters):
     def _engine_dtype(self) -> torch.dtype:
         return self._dtypes[0]
 
-    def _allocate_vectors(self, gradients_only: bool) -> None:
-        super()._allocate_vectors(gradients_only)
+    def _allocate_vectors(self) -> None:
+        super()._allocate_vectors()
         self._allocate_g()
         for index, tensor in enumerate(self.params):
             if is_sharded(tensor):

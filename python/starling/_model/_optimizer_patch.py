@@ -34,6 +34,11 @@ def unwrapped(optimizer: Any) -> Any:
     return optimizer
 
 
+def is_plain() -> bool:
+    """Returns whether optimizers are to behave as without Starling, as inside `as_plain`."""
+    return _updating
+
+
 def update(optimizer: torch.optim.Optimizer) -> None:
     """Calls the torch optimizer itself."""
     global _updating

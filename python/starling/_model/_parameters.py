@@ -325,13 +325,10 @@ class Parameters:
         self,
         offsets: Sequence[int],
         ends: Sequence[int],
-        gradients_only: bool,
         lazy: bool,
         needs_g: bool,
     ) -> None:
         """Allocates x and g, with tensors that begin at `offsets` and buckets that end at `ends`.
-
-        With `gradients_only` the parameters stay where they are, and x must not be used.
 
         If `lazy`, a step copies into x and g only when somebody asks for them, which a local step
         with a torch optimizer does not. That needs a GPU, where the engine asks for each use.
@@ -350,7 +347,7 @@ class Parameters:
         self._g_was_used = False
         self._keeps_g = False
         self._sample_indices: torch.Tensor | None = None
-        self._allocate_vectors(gradients_only)
+        self._allocate_vectors()
         self.mark_gradients()
 
     @property
@@ -364,16 +361,13 @@ class Parameters:
         self._trimmer = _flat_buffers.HeapTrimmer(self._g)
         return self._g
 
-    def _allocate_vectors(self, gradients_only: bool) -> None:
+    def _allocate_vectors(self) -> None:
         size = self._size
-        if gradients_only:
-            self._x = self._allocate_g()
-        else:
-            if self.is_copy:
-                self._x = torch.zeros(size, dtype=self.dtype, device=self.device)
-            self.flatten(self._offsets, size)
-            if self.needs_g and not self._is_lazy:
-                self._allocate_g()
+        if self.is_copy:
+            self._x = torch.zeros(size, dtype=self.dtype, device=self.device)
+        self.flatten(self._offsets, size)
+        if self.needs_g and not self._is_lazy:
+            self._allocate_g()
         # The addresses of x and g for the engine.
         if _device.is_gpu(self.device):
             size *= self._x.element_size()

@@ -93,7 +93,7 @@ def _ms_per_step(plan: Plan) -> float | None:
     peers = _MockPeers(parameters.device)
     if every > _LONGEST_INTERVAL:
         return None
-    parameters.allocate(facts.offsets, ends, gradients_only=False, lazy=False, needs_g=True)
+    parameters.allocate(facts.offsets, ends, lazy=False, needs_g=True)
     try:
         generator = torch.Generator().manual_seed(0)  # This leaves the script's RNG untouched.
         noise = torch.randn(ends[-1], generator=generator, device="cpu").to(parameters.g)

@@ -191,7 +191,7 @@ class StepMode:
         if is_due and self._guards.shares_before_forward:
             self._reconciler.restore_own_weights()
             # A method may start only in the first step(), and its workers start out equal.
-            if self._stepper.steps or self._session.options.gradients_only:
+            if self._stepper.steps:
                 self._guards.broadcast_before_forward()
             self._has_shared_buffers = True
 

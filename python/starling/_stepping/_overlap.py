@@ -15,12 +15,9 @@ from starling._stepping._mode import StepMode
 
 
 def mode_of(session: Session) -> type[StepMode]:
-    if not session.facts.defers_update:
-        return InBackwardMode if session.options.in_backward else StepMode
-    if not session.options.gradients_only:
+    if session.facts.defers_update:
         return DeferredUpdateMode
-    # A site that joins needs the optimizer's state, so each optimizer gets a training of its own.
-    return StepMode if session.facts.is_elastic else GradientsOnlyMode
+    return InBackwardMode if session.options.in_backward else StepMode
 
 
 class _BucketedMode(StepMode):
@@ -29,7 +26,6 @@ class _BucketedMode(StepMode):
     def __init__(self, stepper: Stepper, reconciler: StateReconciler, guards: StepGuards) -> None:
         super().__init__(stepper, reconciler, guards)
         self._seen: set[int] = set()  # the parameters that this backward pass has completed
-        self._is_unreduced = False  # The model has gradients that no step has taken.
         self._streams: set[torch.cuda.Stream] = set()  # that have made this pass's gradients
 
     def _reconcile_before_forward(self) -> None:
@@ -43,7 +39,6 @@ class _BucketedMode(StepMode):
             if phase is Phase.REDUCED:
                 self._reduce_again()
             if not self.may_sync():
-                self._is_unreduced = True
                 super()._take_gradient(index, phase)
                 return
             if phase is Phase.REDUCED:
@@ -109,7 +104,6 @@ class _BucketedMode(StepMode):
         super()._end_in_engine()
         self._seen.clear()
         self._streams.clear()
-        self._is_unreduced = False
 
 
 class InBackwardMode(_BucketedMode):
@@ -171,7 +165,6 @@ class DeferredUpdateMode(_BucketedMode):
     def _on_gradient_in_group(self, index: int, *_: object) -> None:
         if self._stepper.phase is Phase.AVERAGED:
             return
-        self._is_unreduced = True
         if self._session.parameters.sharded:
             self._session.parameters.take(index)
         if not self._seen and self.may_sync():
@@ -214,33 +207,3 @@ class DeferredUpdateMode(_BucketedMode):
 
     def after_iteration_without_step(self, step: int) -> None:
         self._session.local_engine.skip_steps(1)  # The engine counts only steps that update.
-
-
-class GradientsOnlyMode(DeferredUpdateMode):
-    """Plain all-reduce in starling.DataParallel, whose optimizers step by themselves."""
-
-    def start(self) -> None:
-        super().start()
-        self._syncs = False  # until a forward pass of the wrapper
-
-    def on_forward_of_wrapper(self, syncs: bool, is_training: bool) -> None:
-        phase = self._stepper.phase
-        if phase is Phase.REDUCED:
-            self._stepper.enter(Phase.IDLE)
-            self._has_shared_buffers = False
-        elif phase is not Phase.AVERAGED and self._syncs and is_training and not self._announce:
-            with self._session.abort_on_error():  # DDP does so between two forward passes too.
-                self.broadcast_buffers()
-        if is_training:
-            self._share_buffers()
-        self._syncs = syncs
-        self._on_forward()
-
-    def before_unpatched_step(self) -> None:
-        if self._is_unreduced:
-            # The last backward pass was inside no_sync(), or its forward pass bypassed the wrapper.
-            self._reduce()
-        self._stepper.after_step_without_engine()
-        self._syncs = False
-        self._has_shared_buffers = False
-        self.follows_forward = False

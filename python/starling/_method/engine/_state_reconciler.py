@@ -159,8 +159,7 @@ class StateReconciler:
 
     def _has_grown(self) -> bool:
         session = self._session
-        can_grow = session.optimizer is not None or session.options.gradients_only
-        return can_grow and session.parameters.have_grown(session.groups())
+        return session.optimizer is not None and session.parameters.have_grown(session.groups())
 
     def restore_own_weights(self, is_certain: bool = False) -> None:
         """Gives a resumed worker its own weights again, if the checkpoint's model replaced them."""

@@ -23,8 +23,7 @@ BUCKET_MB = "train.bucket_mb"
 
 # Overrides that mean something under all-reduce too. Any other one asks for the recipe.
 _OF_ANY_STAGE = {BUCKET_MB, "mixing.timeout_seconds", "seed", "workers_per_node"}
-_OF_EXACT_STAGE = _OF_ANY_STAGE - {"workers_per_node"}
-_OF_QUANTIZED_STAGE = _OF_EXACT_STAGE | {_stages.BITS}
+_OF_QUANTIZED_STAGE = _OF_ANY_STAGE - {"workers_per_node"} | {_stages.BITS}
 
 
 class MethodRequest(NamedTuple):
@@ -145,17 +144,25 @@ def resolve(options: Options, workers: int) -> MethodRequest:
     return asked
 
 
-def begins_as_ddp(options: Options) -> bool:
-    """Whether this is "auto" or one of its stages in one job, with workers of its own choice."""
+def allows_hook(options: Options) -> bool:
+    """Returns False if an argument or the job asks for something that only the engine has."""
     check_distributed()
-    is_one_job = options.site is None and options.process_group is None
-    tunes_recipe = options.in_backward or options.lanes is not None
     is_supported = torch.__version__ >= "2.7" and dist.get_backend() != "mpi"
-    is_open = is_one_job and is_supported and not (options.names_workers or tunes_recipe)
+    tunes_engine = options.in_backward or options.lanes is not None or options.workers_may_differ
+    return is_supported and options.site is None and not tunes_engine
+
+
+def is_quantized_recipe(options: Options) -> bool:
+    """Returns whether the method is that recipe, with no field that the hook would ignore."""
     is_mapping = isinstance(options.overrides or {}, Mapping)
-    settings = _flattened(options.overrides)
-    if is_open and options.method == _stages.QUANTIZED:
-        return is_mapping and settings.keys() <= _OF_QUANTIZED_STAGE
-    if is_open and options.method == _stages.ALL_REDUCE and options.keeps_mesh:
-        return is_mapping and settings.keys() <= _OF_EXACT_STAGE and not options.deterministic
-    return options.method == "auto" and is_open and _resolve_auto(options.overrides).may_begin_exact
+    is_untuned = is_mapping and _flattened(options.overrides).keys() <= _OF_QUANTIZED_STAGE
+    return options.method == _stages.QUANTIZED and is_untuned
+
+
+def begins_as_ddp(options: Options) -> bool:
+    """Whether this is "auto" or quantized all-reduce in one job, with workers of its own choice."""
+    if not allows_hook(options) or options.names_workers or options.process_group is not None:
+        return False
+    if options.method == "auto":
+        return _resolve_auto(options.overrides).may_begin_exact
+    return is_quantized_recipe(options)

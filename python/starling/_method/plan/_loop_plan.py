@@ -16,7 +16,7 @@ from starling._comm._terms import Agreement, Term
 from starling._comm._worker_mesh import WorkerMesh
 from starling._method._shard_layout import unwrapped_name
 from starling._method._shards import SumOverShards
-from starling._method.plan import _auto_request, _script_timeout
+from starling._method.plan import _auto_request, _hook_choice, _script_timeout
 from starling._method.plan._facts import Facts
 from starling._method.plan._options import Options
 from starling._model import _embeddings, _parameters
@@ -159,7 +159,14 @@ class Plan:
             ],
         )
         self._plan_in_engine()
-        if self.facts.replicated and parameters.has_half:
+        self.uses_hook = _hook_choice.uses_hook(options, self.facts, parameters)
+        self.is_plain_ddp = self.uses_hook and self.facts.replicated
+        if options.keeps_mesh and not self.uses_hook and mesh.workers > 1:
+            raise ConfigError(
+                'under HSDP the method is "auto", plain all-reduce or quantized all-reduce, '
+                "without deterministic=True. For any other, shard the model inside each worker only"
+            )
+        if self.facts.replicated and parameters.has_half and not self.uses_hook:
             self._send_as_ddp_does()
         if saves_memory and has_inner:
             in_place_class = self._choose_in_place_class()
@@ -174,7 +181,7 @@ class Plan:
             )
         self._check_stages()
         if self.facts.compressor == _kernels.COMPRESSOR:
-            if not (options.gradients_only and _auto_request.begins_as_ddp(options)):
+            if not (self.uses_hook and self.asked.is_auto):
                 _tile_codec.require_kernels(parameters.device)
         if len(optimizers_in(optimizer)) > 1:
             self._check_with_several_optimizers()
@@ -261,6 +268,7 @@ class Plan:
             )
         per_node = self._mesh.workers_per_node
         is_ungrouped = not (options.names_workers or options.site or options.process_group)
+        is_ungrouped &= options.group is None
         if is_ungrouped and 1 < per_node < self._mesh.workers:
             self._add_note(
                 'with these arguments method="auto" runs its recipe with a worker for each '
@@ -296,12 +304,9 @@ class Plan:
 
     def allocate(self) -> None:
         facts = self.facts
-        options = self._options
         lazy = self.is_whole and self.inner is not None
         lazy &= not (facts.workers_are_equal or facts.in_python)
-        self.parameters.allocate(
-            facts.offsets, facts.bucket_ends, options.gradients_only, lazy, self._needs_g()
-        )
+        self.parameters.allocate(facts.offsets, facts.bucket_ends, lazy, self._needs_g())
 
     def _needs_g(self) -> bool:
         """Returns False where only the torch optimizer reads the gradients."""

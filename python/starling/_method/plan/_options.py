@@ -40,8 +40,9 @@ class Options:
     closing_report: bool = True
     local_steps: bool = False
     is_module: bool = False  # A DataParallel reports forward passes, and the model holds weights.
-    gradients_only: bool = False  # The script's optimizers step by themselves, as with DDP.
+    gradients_only: bool = False  # The plan is for a whole model, whose optimizers come later.
     names_workers: bool = False  # The script has given group=, if only "process".
+    workers_may_differ: bool = False  # That is group="process".
     keeps_mesh: bool = False  # `group` has the shards of one replica in fully_shard's own mesh.
     replicas: "ProcessGroup | None" = None  # `group`, if a DDP of Starling's own runs over it
     takes_over: bool = False  # from all-reduce, which has made room for the outer step on a GPU
