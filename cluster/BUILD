@@ -126,6 +126,18 @@ starling_test(
     deps = [":auto_controller"],
 )
 
+starling_library(
+    name = "interval_controller",
+    batched = False,
+    deps = [":interval_choice", ":job_measurement", "//core:turns"],
+)
+
+starling_test(
+    name = "interval_controller_test",
+    tags = ["own_program"],
+    deps = [":interval_controller"],
+)
+
 starling_test(
     name = "method_choice_test",
     tags = ["own_program"],

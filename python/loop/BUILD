@@ -257,6 +257,7 @@ starling_library(
     deps = [
         "//cluster:auto_controller",
         "//cluster:interval_choice",
+        "//cluster:interval_controller",
         "//cluster:method_choice",
         "//cluster:step_speedup",
         "//core:turns",

@@ -2,12 +2,14 @@
 #include <pybind11/stl.h>
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "cluster/auto_controller.h"
 #include "cluster/interval_choice.h"
+#include "cluster/interval_controller.h"
 #include "cluster/method_choice.h"
 #include "cluster/step_speedup.h"
 #include "core/turns.h"
@@ -97,6 +99,75 @@ LinkProbe LinkProbeOf(py::handle given, bool rules_out_local_steps) {
   return probe;
 }
 
+std::vector<MemberTimes> MemberTimesOf(const py::list& reports) {
+  std::vector<MemberTimes> members;
+  for (const py::handle report : reports) {
+    const py::object times = report.attr("times");
+    MemberTimes& member = members.emplace_back();
+    Read(times, "step_ms", &member.step_ms);
+    Read(times, "shortest_step_ms", &member.shortest_step_ms);
+    Read(times, "compression_ms", &member.compression_ms);
+    Read(times, "latency_ms", &member.latency_ms);
+    Read(times, "exchange_ms", &member.exchange_ms);
+    Read(times, "exchange_mb", &member.exchange_mb);
+    member.may_idle = times.attr("may_idle").cast<double>() == 1;
+    member.run_steps = static_cast<int64_t>(times.attr("total_steps").cast<double>());
+    Read(report, "most_overlap_ms", &member.most_overlap_ms);
+    Read(report, "evaluation_ms", &member.evaluation_ms);
+    Read(report, "lead_ms", &member.lead_ms);
+    Read(report, "waiting_ms", &member.waiting_ms);
+  }
+  return members;
+}
+
+IntervalRun IntervalRunOf(py::handle given) {
+  IntervalRun run;
+  run.recipe = LocalStepsOf(given.attr("recipe"));
+  Read(given, "model_mb", &run.model_mb);
+  Read(given, "is_at_sites", &run.is_at_sites);
+  Read(given, "has_learners", &run.has_learners);
+  Read(given, "interval", &run.running.interval);
+  Read(given, "delay", &run.running.delay);
+  Read(given, "trained_steps", &run.running.trained_steps);
+  return run;
+}
+
+// Calls `visit` with the object, the name and the address of each field that `schedule` stores.
+template <typename Visit>
+void ForEachStoredField(py::handle schedule, IntervalState* state, Visit visit) {
+  visit(schedule, "latency_ms", &state->latency_ms);
+  visit(schedule, "first_transfer_ms", &state->first_transfer_ms);
+  visit(schedule, "transfer_ms", &state->transfer_ms);
+  visit(schedule, "message_steps", &state->message_steps);
+  visit(schedule, "single_turn_ms", &state->single_turn_ms);
+  visit(schedule, "turn_ms", &state->turn_ms);
+  visit(schedule, "jitter_ms", &state->jitter_ms);
+  visit(schedule, "catch_up_steps", &state->catch_up_steps);
+  const py::object stored = schedule.attr("hysteresis");
+  Hysteresis& hysteresis = state->hysteresis;
+  visit(stored, "reviews", &hysteresis.reviews);
+  visit(stored, "slows_down", &hysteresis.slows_down);
+  visit(stored, "has_sped_up", &hysteresis.has_sped_up);
+  visit(stored, "reviews_to_speed_up", &hysteresis.reviews_to_speed_up);
+  visit(stored, "interval", &hysteresis.interval);
+  visit(stored, "gains", &hysteresis.gains);
+}
+
+std::optional<IntervalDecision> DecideInterval(py::handle run, py::handle schedule,
+                                               const py::list& reports, bool has_probed) {
+  IntervalState state;
+  ForEachStoredField(schedule, &state, [](py::handle from, const char* name, auto* field) {
+    Read(from, name, field);
+  });
+  IntervalController controller(IntervalRunOf(run), &state);
+  std::optional<IntervalDecision> decision = has_probed
+                                                 ? controller.AfterProbes(MemberTimesOf(reports))
+                                                 : controller.AfterWindow(MemberTimesOf(reports));
+  ForEachStoredField(schedule, &state,
+                     [](py::handle to, const char* name, auto* field) { to.attr(name) = *field; });
+  return decision;
+}
+
 // pybind11 would take a bare std::function for a Python callable.
 struct BoundCandidate {
   MethodCandidate predict;
@@ -119,6 +190,31 @@ void BindIntervals(py::module_& module) {
       .def_readonly("step_ms", &IntervalChoice::step_ms)
       .def_readonly("goodput", &IntervalChoice::goodput)
       .def_readonly("speedup", &IntervalChoice::speedup);
+  py::class_<JobMeasurement>(module, "JobMeasurement")
+      .def_readonly("step_ms", &JobMeasurement::step_ms)
+      .def_readonly("may_idle", &JobMeasurement::may_idle)
+      .def_readonly("node", &JobMeasurement::node)
+      .def_readonly("latency_ms", &JobMeasurement::latency_ms)
+      .def_readonly("ms_per_mb", &JobMeasurement::ms_per_mb)
+      .def_readonly("model_mb", &JobMeasurement::model_mb)
+      .def_readonly("run_steps", &JobMeasurement::run_steps)
+      .def_readonly("most_overlap_ms", &JobMeasurement::most_overlap_ms)
+      .def_readonly("jitter_ms", &JobMeasurement::jitter_ms)
+      .def_readonly("overhead_ms", &JobMeasurement::overhead_ms);
+  py::class_<LocalSteps>(module, "LocalSteps")
+      .def_readonly("compression_ms", &LocalSteps::compression_ms)
+      .def_readonly("exchange_mb", &LocalSteps::exchange_mb)
+      .def_readonly("fragments", &LocalSteps::fragments)
+      .def_readonly("delay", &LocalSteps::delay)
+      .def_readonly("interval", &LocalSteps::interval)
+      .def_readonly("turn_ms", &LocalSteps::turn_ms);
+  py::class_<IntervalDecision>(module, "IntervalDecision")
+      .def_readonly("job", &IntervalDecision::job)
+      .def_readonly("recipe", &IntervalDecision::recipe)
+      .def_readonly("choice", &IntervalDecision::choice)
+      .def_readonly("changes", &IntervalDecision::changes);
+  module.def("decide_interval", &DecideInterval, py::arg("run"), py::arg("schedule"),
+             py::arg("reports"), py::arg("has_probed"));
 }
 
 void BindMethods(py::module_& module) {

@@ -13,7 +13,6 @@ import workers
 from auto_sites_test import Script, at_site, at_two_sites
 from fake_times import STEP_MS, pretend, shorten_windows
 from starling._auto._window import TimingWindow
-from starling._method.engine._schedule import Hysteresis
 from workers import assert_same, on
 
 
@@ -61,19 +60,6 @@ class LinkTest(unittest.TestCase):
         self.assertEqual(intervals_of(train_on_link(slow_for_a_while, 70, adapt=False)), [1])
         with self.assertRaisesRegex(starling.ConfigError, '"adapt" in set= is True or False'):
             Script(set={"adapt": "no"})
-
-    def test_a_link_that_flaps_leaves_the_longer_interval(self):
-        hysteresis = Hysteresis()
-        is_long = False
-        changes = 0
-        for review in range(1000):
-            is_slow = review % 10 < 5
-            if is_slow == is_long:
-                hysteresis.reset()
-            elif hysteresis.confirms(is_slow, interval=8, gain=1):
-                is_long = is_slow
-                changes += 1
-        self.assertEqual((changes, is_long), (3, True))
 
 
 class SiteTest(unittest.TestCase):

@@ -14,7 +14,8 @@ import starling
 import torch
 from fake_times import pretend_probes
 from staged_jobs import on_nodes_of, printed
-from starling._auto import _review, _spans, _timing, _window
+from starling._auto import _spans, _timing, _window
+from starling._auto._choice import Job
 from starling._base import _torch_internals
 from starling._base.gpu import _instants
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
@@ -197,11 +198,11 @@ class LocalStepsTest(unittest.TestCase):
         core.charge(Stepper, "begin", 10)
         core.charge(Session, "measure_rows", 10)
         settings = {"mixing.every_steps": 1}
-        with mock.patch.object(_review, "better_choice", wraps=_review.better_choice) as review:
+        with mock.patch.object(Job, "of", wraps=Job.of) as review:
             messages = messages_of(
                 core, 120, lambda _: core.lose_core(contention_ms, True), set=settings
             )
-        times, costs = review.call_args.args[0]
+        times, costs = Job.of(review.call_args.args[0])
         turn_ms = costs.compression_ms + costs.turn_ms
         return goodputs(messages)[-1], round(times.step_ms[0], 6), round(turn_ms, 6)
 

@@ -1,6 +1,5 @@
 """What method="auto" measures, on a fake clock and a link of known delay, and what it says."""
 
-import math
 import types
 import unittest
 from unittest import mock
@@ -9,14 +8,13 @@ import apis  # noqa: F401 (It finds `workers`.)
 import starling
 import torch
 from starling import _engine
-from starling._auto import _report, _review, _spans, _timing, _turn_costs, _window
+from starling._auto import _report, _spans, _timing, _timing_report, _window
 from starling._auto._choice import Job, LocalSteps, Measurement
 from starling._auto._worker_times import WorkerTimes
 from starling._base.gpu import _instants
 from starling._base.gpu._tile_codec import TileCodec
 from starling._comm import _waits
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
-from starling._method.engine._schedule import AutoSchedule, Choice
 from starling._method.engine._session import Session
 from starling._method.engine._stepper import Stepper
 from torch import nn
@@ -90,7 +88,7 @@ def measured_jobs(optimizers, steps=8, **settings):
     inners = [
         torch.optim.SGD(part.parameters(), 0.01) for part in (net if optimizers > 1 else [net])
     ]
-    with mock.patch.object(Job, "choose", autospec=True, side_effect=Job.choose) as choose:
+    with mock.patch.object(Job, "of", wraps=Job.of) as of_decision:
         with mock.patch.object(_report, "describe", return_value=[]):
             for _ in range(steps):
                 machine.compute(PASSES_MS)
@@ -98,7 +96,7 @@ def measured_jobs(optimizers, steps=8, **settings):
                 for inner in inners:
                     inner.step()
                     inner.zero_grad()
-    return [call.args[0] for call in choose.call_args_list]
+    return [Job.of(call.args[0]) for call in of_decision.call_args_list]
 
 
 def message_bytes(rows, columns):
@@ -139,66 +137,26 @@ class MeasurementTest(unittest.TestCase):
             self.assertAlmostEqual(hidden.choose().goodput, 100 / (100 + turn_ms))
 
 
-class ReviewTest(unittest.TestCase):
-    """Two sites with steps of 100 ms review their choice of an interval of 4 and a delay of 1."""
-
-    def setUp(self):
-        self.schedule = AutoSchedule([Choice(0, 4, 1)], [0, 1], first_transfer_ms=40)
-        self.schedule.transfer_ms = 40
-        self.job = reference_job(step_ms=[100, 100], latency_ms=10, ms_per_mb=400, exchange_mb=0.1)
-
-    def running(self, job):
-        return _review.running_choice(job, self.schedule)
-
-    def reviews_until_change(self, job, doubts_link=False):
-        for count in range(1, 400):
-            if result := _review.better_choice(job, self.schedule, doubts_link):
-                self.schedule.add(Choice(count, result.interval, result.delay))
-                return count
-        return math.inf
-
-    def test_the_wait_that_the_link_does_not_explain_is_jitter_and_is_predicted(self):
-        for ms_per_mb, waiting_ms in (400, 12), (6000, 70):
-            job = self.job.with_times(ms_per_mb=ms_per_mb)
-            job = job.with_jitter_from(waiting_ms, self.running(job))
-            self.assertAlmostEqual(self.running(job).step_ms, 100 + waiting_ms)
-        self.assertEqual(job.with_jitter_from(60, self.running(job)).times.jitter_ms, 0)
-
-    def test_a_delay_that_hides_the_jitter_stays_although_nobody_waits_any_more(self):
-        self.assertLess(self.reviews_until_change(self.job.with_times(jitter_ms=160)), 10)
-        self.assertGreater(self.schedule.regular.delay, 2)
-        self.assertGreater(self.reviews_until_change(self.job), 50)
-
-    def test_small_turns_on_a_link_that_has_held_the_sites_up_may_be_bursts(self):
-        self.assertFalse(_review.may_be_bursts(self.job.with_times(ms_per_mb=1), self.schedule))
-        self.schedule.transfer_ms = 300
-        self.assertTrue(_review.may_be_bursts(self.job, self.schedule))
-        large = self.job.with_recipe(exchange_mb=10).with_times(ms_per_mb=4)
-        self.assertFalse(_review.may_be_bursts(large, self.schedule))
-        self.schedule.add(Choice(0, 8, 1))  # From an interval of 4 it would gain too little.
-        self.assertEqual(self.reviews_until_change(self.job, doubts_link=True), 48)
-
-    def test_many_turns_beside_the_probes_single_one_show_what_each_costs(self):
-        self.schedule.set_turn_costs(turn_ms=1, single_turn_ms=3 + 10)
-        job = self.job.with_recipe(compression_ms=(4 * 3 + 1.6 * 10) / 1.6)
-        job = _turn_costs.after_window(job, self.schedule)
-        self.assertAlmostEqual(job.recipe.turn_ms, 3)
-        self.assertAlmostEqual(job.recipe.compression_ms, 10)
-
+class ReportTest(unittest.TestCase):
     def test_a_report_fits_the_numbers_of_a_turn(self):
         times = WorkerTimes(100, 100, 3, 4, 5, 1, 7, 8)
-        report = _review.TimingReport(times, evaluation_ms=9, lead_ms=10, waiting_ms=11)
-        layout = _review.ReportFormat(at_site=True)
+        report = _timing_report.TimingReport(times, evaluation_ms=9, lead_ms=10, waiting_ms=11)
+        layout = _timing_report.ReportFormat(at_site=True)
         self.assertEqual(layout.of_members({1: layout.to_numbers(report)}), {1: report})
 
     def test_a_goodput_that_does_not_hold_is_corrected_ever_more_rarely(self):
         printer = _report.ChoicePrinter(mock.Mock())
-        jittery = self.job.with_times(jitter_ms=20)
+        steady = reference_job(step_ms=[100, 100], latency_ms=10, ms_per_mb=400, exchange_mb=0.1)
+        jittery = steady.with_times(jitter_ms=20)
+
+        def running(job):
+            return job.predict(4, 1, 2 * [_engine.IDLE_PERIOD])
+
         with mock.patch.object(_report, "describe", return_value=[]) as describe:
-            printer.tell(self.job, self.running(self.job), [0, 1])
+            printer.tell(steady, running(steady), [0, 1])
             counts = []
-            for job in 5 * [self.job] + [jittery] + 2 * [self.job] + 9 * [jittery] + 9 * [self.job]:
-                printer.correct(job, self.running(job), [0, 1])
+            for job in 5 * [steady] + [jittery] + 2 * [steady] + 9 * [jittery] + 9 * [steady]:
+                printer.correct(job, running(job), [0, 1])
                 counts.append(describe.call_count)
         self.assertEqual([counts.index(count) for count in (1, 2, 3)], [0, 9, 20])
 

@@ -219,6 +219,14 @@ class IntervalChoice:
     goodput: float
     speedup: float
 
+class IntervalDecision:
+    """That of cluster/interval_controller.h. The first two have the fields of _choice.py's."""
+
+    job: object
+    recipe: object
+    choice: IntervalChoice
+    changes: bool
+
 class MethodPrediction:
     """What a method would make of a job (cluster/method_choice.h)."""
 
@@ -302,6 +310,9 @@ def choose_method(
 def predict_interval(
     job: object, recipe: object, interval: int, delay: int, trained_steps: list[int]
 ) -> IntervalChoice: ...
+def decide_interval(
+    run: object, schedule: object, reports: Sequence[object], has_probed: bool
+) -> IntervalDecision | None: ...
 def range_of_speedup(expected: float, workers: float, goodput: float) -> tuple[float, float]: ...
 def count_turns(fragments: int, interval: int, delay: int) -> int: ...
 def norm_limit(norms: list[float], reject_above: float) -> float: ...

@@ -2,7 +2,7 @@
 
 import dataclasses
 import math
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from starling import _engine
 from starling._method.plan._facts import Facts
@@ -14,10 +14,6 @@ _NOTABLE_GAIN = 1.05  # as a factor on the speed-up
 def compression_ms_of(work_ms: float, has_late_correction: bool) -> float:
     """Takes the late correction out of an interval's work, because the prediction adds it."""
     return work_ms / (1 + _engine.LATE_CORRECTION_COST) if has_late_correction else work_ms
-
-
-def work_ms_of(compression_ms: float, has_late_correction: bool) -> float:
-    return compression_ms / compression_ms_of(1, has_late_correction)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -61,11 +57,19 @@ class ModelSize(NamedTuple):
     on_gpu: bool
 
 
+def _copy_as(kind: Any, source: object) -> Any:
+    return kind(**{field.name: getattr(source, field.name) for field in dataclasses.fields(kind)})
+
+
 class Job(NamedTuple):
     """A recipe on a measured job."""
 
     times: Measurement
     recipe: LocalSteps
+
+    @classmethod
+    def of(cls, decision: _engine.IntervalDecision) -> "Job":
+        return cls(_copy_as(Measurement, decision.job), _copy_as(LocalSteps, decision.recipe))
 
     def with_times(self, **changes: object) -> "Job":
         return Job(dataclasses.replace(self.times, **changes), self.recipe)  # type: ignore[arg-type]
@@ -80,17 +84,6 @@ class Job(NamedTuple):
 
     def predict(self, interval: int, delay: int, trained: list[int]) -> _engine.IntervalChoice:
         return _engine.predict_interval(self.times, self.recipe, interval, delay, trained)
-
-    def with_jitter_from(self, waiting_ms: float, running: _engine.IntervalChoice) -> "Job":
-        """Takes for jitter what the link does not explain of the wait in a step."""
-
-        def step_ms(job: Job) -> float:
-            return job.predict(running.interval, running.delay, running.trained_steps).step_ms
-
-        steady = self.with_times(jitter_ms=0)
-        for_link_ms = step_ms(steady) - step_ms(steady.with_times(latency_ms=0, ms_per_mb=0))
-        share_left = step_ms(self.with_times(jitter_ms=1)) - step_ms(steady)
-        return self.with_times(jitter_ms=max(0, waiting_ms - for_link_ms) / share_left)
 
     def with_overhead_share(self, share: float) -> "Job":
         """Takes so much of the measured steps for time that a lone worker would not need."""

@@ -1,4 +1,4 @@
-"""Measures the recipe's steps and exchanges, and lets the runtime model choose its timetable.
+"""Measures the recipe's steps and exchanges, and lets cluster/interval_controller.h decide.
 
 A measurement begins at the start and after each change of members. It ends in a mixing, in which
 the members gather their times, so that all compute the same choice.
@@ -10,15 +10,15 @@ has carried those of all, the members review their choice at the next one.
 import contextlib
 import dataclasses
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from starling import _engine
-from starling._auto import _report, _review, _turn_costs
-from starling._auto._choice import Job, LocalSteps, Measurement
+from starling._auto import _report
+from starling._auto._choice import Job, LocalSteps
 from starling._auto._device_synchronizations import SynchronizationWatch
-from starling._auto._review import NO_REPORT, ReportFormat, TimingReport
 from starling._auto._timing import StepTimer
+from starling._auto._timing_report import NO_REPORT, ReportFormat, TimingReport
 from starling._auto._window import TimingWindow
-from starling._auto._worker_times import WorkerTimes
 from starling._method.engine._schedule import AutoSchedule, Choice
 from starling._method.engine._session import Session
 from starling._method.engine._timetable import Timetable
@@ -26,6 +26,18 @@ from starling._method.plan._run_length import known_steps
 
 _MEASURED_STEPS = 8
 _STEPS_BETWEEN_REPORTS = 4
+
+
+class _IntervalRun(NamedTuple):
+    """As in cluster/interval_controller.h."""
+
+    recipe: LocalSteps
+    model_mb: float
+    is_at_sites: bool
+    has_learners: bool
+    interval: int
+    delay: int
+    trained_steps: list[int]
 
 
 class AutoTuner:
@@ -133,27 +145,8 @@ class AutoTuner:
             return
         self._printer.set_overhead_share(self._window.overhead_share())
         self._restart_window()
-        if not self._session.plan.asked.sets_interval:
-            schedule.set_catch_up_steps(_review.catch_up_steps(reports, schedule))
-        if schedule.learners:  # A download takes part of the link.
-            return
-        if self._session.membership.agent:
-            times = _review.times_of_sites(reports, schedule)
-        else:
-            times = _review.times_in_one_job(reports)
-        most_overlap_ms = min(one.most_overlap_ms for one in reports.values())
-        job = self._describe_job(list(times.values()), most_overlap_ms)
-        job = _turn_costs.after_window(job, schedule)
-        # The others have also waited for the slowest worker's steady lag.
-        waiting_ms = min(one.waiting_ms for one in reports.values())
-        job = job.with_jitter_from(waiting_ms, _review.running_choice(job, schedule))
-        doubts_link = self._session.facts.is_elastic and _review.may_be_bursts(job, schedule)
-        self._synchronizations.warn_if_costly(job)
-        if result := _review.better_choice(job, schedule, doubts_link):
-            self._change_to(step, job, result, times)
-        else:
-            self._printer.correct(job, _review.running_choice(job, schedule), list(times))
-        if result or schedule.hysteresis.reviews:
+        decision = self._decide(step, reports, has_probed=False)
+        if decision is not None and (decision.changes or schedule.hysteresis.reviews):
             self._session.membership.excuse_waits()
 
     def _choose(self, step: int) -> None:
@@ -164,55 +157,49 @@ class AutoTuner:
         # tries again.
         if len(times) < 2 or not all(one.step_ms > 0 for one in times.values()):
             return
-        job = self._describe_job(list(times.values()), self._timer.gather_most_overlap_ms())
-        job = _turn_costs.after_probes(job, self._schedule)
-        self._change_to(step, job, job.choose(), times)
-        self._synchronizations.warn_if_costly(job)
+        overlap_ms = self._timer.gather_most_overlap_ms()
+        reports = {one: TimingReport(times[one], most_overlap_ms=overlap_ms) for one in times}
+        self._decide(step, reports, has_probed=True)
         self._restart_window()
 
-    def _change_to(
-        self, step: int, job: Job, result: _engine.IntervalChoice, times: dict[int, WorkerTimes]
-    ) -> None:
-        trained = dict(zip(times, result.trained_steps, strict=True))
-        by_worker = tuple(trained.get(one, _engine.IDLE_PERIOD) for one in range(max(times) + 1))
+    def _decide(
+        self, step: int, reports: dict[int, TimingReport], has_probed: bool
+    ) -> _engine.IntervalDecision | None:
+        members = [*reports]
+        run = self._describe_run(members)
+        decision = _engine.decide_interval(run, self._schedule, [*reports.values()], has_probed)
+        if decision is None:
+            return None
+        job = Job.of(decision)
+        if not decision.changes:
+            self._printer.correct(job, decision.choice, members)
+        else:
+            self._adopt(step, decision.choice, members)
+            if not self._timetable.is_replay:
+                self._printer.tell(job, decision.choice, members)
+        self._synchronizations.warn_if_costly(job)
+        return decision
+
+    def _adopt(self, step: int, choice: _engine.IntervalChoice, members: list[int]) -> None:
+        trained = dict(zip(members, choice.trained_steps, strict=True))
+        by_worker = tuple(trained.get(one, _engine.IDLE_PERIOD) for one in range(max(members) + 1))
         any_idles = min(by_worker) < _engine.IDLE_PERIOD
         self._timetable.adopt(
-            Choice(step, result.interval, result.delay, by_worker if any_idles else ())
+            Choice(step, choice.interval, choice.delay, by_worker if any_idles else ())
         )
-        exchange_ms = max(one.exchange_ms for one in times.values())
-        fastest_ms = min(one.step_ms for one in times.values())
-        message_steps = exchange_ms / (len(times) - 1) / fastest_ms
-        self._schedule.end_measurement(
-            result.interval,
-            result.delay,
-            message_steps,
-            job.times.latency_ms,
-            exchange_ms - job.times.latency_ms,
-        )
-        if not self._timetable.is_replay:
-            self._printer.tell(job, result, list(times))
+        self._schedule.end_measurement(choice.interval, choice.delay)
 
-    def _describe_job(self, times: list[WorkerTimes], most_overlap_ms: float) -> Job:
+    def _describe_run(self, members: list[int]) -> _IntervalRun:
         session = self._session
-        worst = WorkerTimes(*map(max, zip(*times, strict=True)))
-        latency_ms = min(worst.exchange_ms, *(one.latency_ms for one in times))
-        fastest_ms = min(one.step_ms for one in times)
+        running = self._schedule.regular
+        fixed_interval = session.facts.every_steps if session.plan.asked.sets_interval else 0
         tensors = session.parameters.of_worker
-        measurement = Measurement(
-            step_ms=[one.step_ms for one in times],
-            # A few steps of varying length must not make an equal site idle for good.
-            may_idle=[one.may_idle == 1 and one.shortest_step_ms > fastest_ms for one in times],
-            node=list(range(len(times))),
-            latency_ms=latency_ms,
-            ms_per_mb=(worst.exchange_ms - latency_ms) / max(worst.exchange_mb, 1e-6),
+        return _IntervalRun(
+            recipe=dataclasses.replace(LocalSteps.of(session.facts), interval=fixed_interval),
             model_mb=sum(tensor.numel() * tensor.element_size() for tensor in tensors) / 1e6,
-            run_steps=int(worst.total_steps),
-            most_overlap_ms=most_overlap_ms,
+            is_at_sites=session.membership.agent is not None,
+            has_learners=self._schedule.learners > 0,
+            interval=running.every_steps,
+            delay=running.delay,
+            trained_steps=[*map(running.trained_per_period, members)],
         )
-        recipe = dataclasses.replace(
-            LocalSteps.of(session.facts),
-            compression_ms=worst.compression_ms,
-            exchange_mb=worst.exchange_mb,
-            interval=session.facts.every_steps if session.plan.asked.sets_interval else 0,
-        )
-        return Job(measurement, recipe)

@@ -18,12 +18,6 @@ class WorkerTimes(NamedTuple):
     total_steps: float  # 0 if the run's length is unknown
     exchange_mb: float
 
-    def with_link(self, latency_ms: float, exchange_ms: float) -> "WorkerTimes":
-        own_work = self.step_ms, self.shortest_step_ms, self.compression_ms
-        return WorkerTimes(
-            *own_work, latency_ms, exchange_ms, self.may_idle, self.total_steps, self.exchange_mb
-        )
-
 
 class LinkTotals(NamedTuple):
     """What the exchanges of all optimizers in this process have taken."""

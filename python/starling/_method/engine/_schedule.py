@@ -90,71 +90,24 @@ def _numbers_of(kind: Any, saved: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-_REVIEWS_TO_SLOW_DOWN = 2
-_REVIEWS_TO_BEGIN_IDLING = 4  # A machine is often busy for a moment.
-_GAINS_TO_SLOW_DOWN = 1.0  # Their sum is the time of one window, which waiting has then cost.
-_OUTAGE_FACTOR = 4  # A review that wants so much longer an interval may have seen an outage.
-_BACKOFF = 4
-_MOST_REVIEWS = 192
-_FACTOR_FOR_DOUBT = 16
-
-
 @dataclasses.dataclass
 class Hysteresis:
-    """Counts the reviews in a row that favour a change, so that noise causes none.
-
-    To slow down is to mix or train less often. The more it gains, the fewer reviews it needs,
-    because workers are waiting. To speed up needs more reviews each time that it was taken back.
-    """
+    """The stored form of that in cluster/interval_controller.h."""
 
     reviews: int = 0
     slows_down: bool = False
-    has_sped_up: bool = False  # in the last change
+    has_sped_up: bool = False
     reviews_to_speed_up: int = 3
-    interval: int = 0  # that the last of the reviews has favoured
-    gains: float = 0  # the sum of the relative gains in speed-up that the reviews have expected
-
-    @property
-    def has_backed_off(self) -> bool:
-        return self.reviews_to_speed_up > Hysteresis.reviews_to_speed_up
-
-    def reset(self) -> None:
-        self.reviews = 0
-        self.gains = 0
-
-    def confirms(
-        self,
-        slows_down: bool,
-        interval: int,
-        gain: float,
-        begins_idling: bool = False,
-        is_doubtful: bool = False,
-    ) -> bool:
-        """Counts a review that favours a change, and returns whether to make it."""
-        agrees = slows_down == self.slows_down and interval <= _OUTAGE_FACTOR * self.interval
-        if not agrees:
-            self.reset()
-        self.reviews += 1
-        self.gains += gain
-        self.interval = interval
-        self.slows_down = slows_down
-        needed = _REVIEWS_TO_SLOW_DOWN if slows_down else self.reviews_to_speed_up
-        if is_doubtful:
-            needed = min(_FACTOR_FOR_DOUBT * needed, _MOST_REVIEWS)
-        if self.reviews < (_REVIEWS_TO_BEGIN_IDLING if begins_idling else needed):
-            return False
-        if slows_down and self.gains < _GAINS_TO_SLOW_DOWN:
-            return False
-        if slows_down and self.has_sped_up:
-            self.reviews_to_speed_up = min(_BACKOFF * self.reviews_to_speed_up, _MOST_REVIEWS)
-        self.has_sped_up = not slows_down
-        self.reset()
-        return True
+    interval: int = 0
+    gains: float = 0
 
 
 @dataclasses.dataclass
 class AutoSchedule:
-    """The choices of a run and their basis. It is equal in all members, and part of their state."""
+    """The choices of a run and their basis. It is equal in all members, and part of their state.
+
+    The times, `hysteresis` and `catch_up_steps` are the IntervalState of the controller.
+    """
 
     choices: list[Choice]
     members: list[int] = dataclasses.field(default_factory=list)
@@ -162,18 +115,18 @@ class AutoSchedule:
     measures_from: int | None = None  # the first step of a measurement in progress
     measured_interval: int = 0  # the result of the last measurement, or 0
     measured_delay: int = 0
-    message_steps: float = 0  # the time to send one message to one peer
+    message_steps: float = 0
     interval_begin: int = 0  # the step after the last mixing
-    latency_ms: float = 0  # These two are from the last probes.
+    latency_ms: float = 0
     first_transfer_ms: float = 0
-    transfer_ms: float = 0  # of an interval, as the present choice assumes
+    transfer_ms: float = 0
     hysteresis: Hysteresis = dataclasses.field(default_factory=Hysteresis)
-    catch_up_steps: int = 0  # by which a slow site's evaluation outlasts the others'
+    catch_up_steps: int = 0
     catch_up_end: int = 0
     has_evaluated: bool = False  # in the last iteration
-    single_turn_ms: float = 0  # the work of a turn for the whole model, if the probes had one
-    turn_ms: float = 0  # the part of any turn's work that does not depend on its size
-    jitter_ms: float = 0  # that has led to the present choice; each review forgets a little
+    single_turn_ms: float = 0
+    turn_ms: float = 0
+    jitter_ms: float = 0
 
     @property
     def regular(self) -> Choice:
@@ -204,34 +157,17 @@ class AutoSchedule:
     def set_members(self, step: int, members: list[int], learners: int) -> None:
         if members != self.members:
             self.measures_from = step if len(members) > 1 else None
-            self.hysteresis.reset()
+            self.hysteresis = dataclasses.replace(self.hysteresis, reviews=0, gains=0)
         self.members = members
         self.learners = learners
 
-    def end_measurement(
-        self, interval: int, delay: int, message_steps: float, latency_ms: float, transfer_ms: float
-    ) -> None:
-        if self.measures_from is not None:
-            self.latency_ms = latency_ms
-            self.first_transfer_ms = transfer_ms
-        self.transfer_ms = transfer_ms
+    def end_measurement(self, interval: int, delay: int) -> None:
         self.measures_from = None
         self.measured_interval = interval
         self.measured_delay = delay
-        self.message_steps = message_steps
-
-    def set_turn_costs(self, turn_ms: float, single_turn_ms: float) -> None:
-        self.turn_ms = turn_ms
-        self.single_turn_ms = single_turn_ms
-
-    def remember_jitter(self, jitter_ms: float) -> None:
-        self.jitter_ms = jitter_ms
 
     def after_mixing(self, step: int) -> None:
         self.interval_begin = step + 1
-
-    def set_catch_up_steps(self, steps: int) -> None:
-        self.catch_up_steps = steps
 
     def after_evaluation(self) -> None:
         self.has_evaluated = self.catch_up_steps > 0
