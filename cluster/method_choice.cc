@@ -30,7 +30,7 @@ constexpr double kMsPerTurn = 1;
 constexpr int kWidthsOfAuto[] = {8, 4, 3, 2};
 constexpr int kMostNodesAtTwoBits = 8;
 
-// The time of encoding and decoding, as bytes moved for each parameter. On a GPU it is an estimate.
+// The time of encoding and decoding, as bytes moved for each parameter. A script times its GPU.
 constexpr double kBytesOfCodec = 40;
 constexpr double kBytesOfCodecOnHost = 14;
 
@@ -51,6 +51,11 @@ constexpr double kMostTimeOfOtherWidth = 0.975;
 
 double MsToMove(double bytes, const ModelSize& model) {
   return bytes / (model.on_gpu ? kGpuBytesPerMs : kCpuBytesPerMs);
+}
+
+double CodecMs(const ModelSize& model) {
+  if (model.codec_ms > 0) return model.codec_ms;
+  return MsToMove((model.on_gpu ? kBytesOfCodec : kBytesOfCodecOnHost) * model.parameters, model);
 }
 
 double CountNodes(const JobMeasurement& job) {
@@ -139,10 +144,8 @@ MethodPrediction PredictQuantized(const JobMeasurement& job, const ModelSize& mo
 
   // Each process encodes its share and decodes all. An owner decodes a share more.
   const double codec_share = (1 + (1 + second_stages) / per_node) / 2;
-  const double codec_bytes = (model.on_gpu ? kBytesOfCodec : kBytesOfCodecOnHost) * codec_share;
   const double phases = static_cast<double>(buckets) * (1 + second_stages + 2 * node_means);
-  const double own_ms =
-      MsToMove(codec_bytes * model.parameters, model) + kMsPerBucketPhase * phases;
+  const double own_ms = codec_share * CodecMs(model) + kMsPerBucketPhase * phases;
   const double transport_ms = job.all_reduce_work_ms * (between_nodes + node_means / 2);
   const double work_ms = reductions * own_ms + transport_ms + job.quantized_excess_ms;
   return PredictAllReduce(job, wait_ms, std::max(work_ms, 0.0),

@@ -53,6 +53,7 @@ struct ModelSize {
   double item_bytes = 4;  // of a gradient's entry
   double message_mb = 0;  // of the whole model, in the compressor of the recipe
   bool on_gpu = false;
+  double codec_ms = 0;  // to encode and decode all of it once, or 0 for an estimate
 };
 
 // The all-reduce of comm/two_stage_all_reduce.h, with the best number of buckets.

@@ -239,6 +239,7 @@ starling_library(
         "//core:layout",
         "//core:registry",
         "//core/config:text",
+        "//core/ops",
         "//core/ops:host_threads",
         "//experiments/plan:experiment_cc_proto",
         "//optim/optimizers:fused_optimizer",
@@ -328,6 +329,12 @@ package_test(
     name = "copies_test",
     size = "medium",
     deps = [":workers"],
+)
+
+package_test(
+    name = "kernels_test",
+    size = "medium",
+    data = ["//python/native:kernels_on_host.so"],
 )
 
 package_test(

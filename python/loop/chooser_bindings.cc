@@ -57,6 +57,7 @@ ModelSize ModelSizeOf(py::handle given) {
   Read(given, "item_bytes", &model.item_bytes);
   Read(given, "message_mb", &model.message_mb);
   Read(given, "on_gpu", &model.on_gpu);
+  Read(given, "codec_ms", &model.codec_ms);
   return model;
 }
 

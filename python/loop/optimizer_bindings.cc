@@ -1,5 +1,5 @@
-// Python bindings of a fused optimizer's rule, for a torch optimizer that keeps the state itself
-// (starling/_model/_accum_adamw.py).
+// Python bindings of a fused optimizer's rule and of weighted sums, for tensors that torch owns
+// (starling/_base/gpu/_list_kernels.py).
 #include <pybind11/stl.h>
 
 #include <array>
@@ -14,6 +14,7 @@
 #include "core/config/text.h"
 #include "core/layout.h"
 #include "core/ops/host_threads.h"
+#include "core/ops/ops.h"
 #include "core/registry.h"
 #include "experiments/plan/experiment.pb.h"
 #include "optim/optimizers/fused_optimizer.h"
@@ -104,9 +105,23 @@ class ScriptRule {
   FusedOptimizer* fused_ = nullptr;  // the same object
 };
 
+// Each operand is an address on the host and a DType. The first receives the sum of the others.
+void WeightedSumAt(int64_t count, const std::vector<std::pair<uintptr_t, int>>& operands,
+                   const std::vector<double>& weights) {
+  const auto buffer_at = [&](size_t index) {
+    const auto& [address, type] = operands.at(index);
+    return Buffer{MemoryAt(address), count, static_cast<DType>(type), Place::kHost};
+  };
+  std::vector<Source> sources;
+  sources.reserve(weights.size());
+  for (const double weight : weights) sources.push_back({weight, buffer_at(1 + sources.size())});
+  ops::WeightedSum(sources, buffer_at(0));
+}
+
 }  // namespace
 
 STARLING_BINDINGS(module) {
+  module.def("weighted_sum", &WeightedSumAt);
   py::class_<ScriptRule>(module, "OptimizerRule")
       .def(py::init<const std::string&>())
       .def("numbers",

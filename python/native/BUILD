@@ -2,6 +2,7 @@
 load("//core:library.bzl", "starling_library", "starling_test")
 load("//experiments:experiment.bzl", "DEFAULT_PLUGINS", "VERBS")
 load("//python:embedded.bzl", "with_embedded_package")
+load("//third_party/cuda:cuda_library.bzl", "WITHOUT_CUDA", "cuda_shared_library")
 load("//third_party/pybind11:python_only.bzl", "PYTHON_ONLY")
 load(":libraries.bzl", "native_library", "plugin_declarations")
 
@@ -99,9 +100,48 @@ cc_library(
     "cuda",
 ]]
 
+KERNEL_SOURCES = {
+    "script_accum_adam": "//optim/optimizers/accum_adam",
+    "script_kernels": "//comm/compressors/tiled_hadamard",
+    "script_sums": "//core/device/cuda",
+}
+
+KERNEL_DEPS = [
+    "//comm/compressors/tiled_hadamard:gpu_codec",
+    "//core/device/cuda:script_library",
+    "//optim/optimizers/accum_adam:rules",
+]
+
+# It needs a CUDA toolkit, but not --config=cuda.
+cuda_shared_library(
+    name = "script_kernels.so",
+    srcs = ["%s:%s.cu" % (package, name) for name, package in KERNEL_SOURCES.items()],
+    tags = ["manual"],
+    deps = KERNEL_DEPS,
+)
+
+[genrule(
+    name = name + "_as_cc",
+    srcs = ["%s:%s.cu" % (package, name)],
+    outs = [name + ".cc"],
+    cmd = "cp $< $@",
+) for name, package in KERNEL_SOURCES.items()]
+
+# The same library with the host as the GPU, for tests.
+cc_binary(
+    name = "kernels_on_host.so",
+    testonly = True,
+    srcs = [name + ".cc" for name in KERNEL_SOURCES],
+    copts = ["-Wno-unknown-pragmas"],  # nvcc's unroll
+    linkshared = True,
+    target_compatible_with = WITHOUT_CUDA,
+    visibility = ["//python:__subpackages__"],
+    deps = KERNEL_DEPS + ["//core/device/cuda:on_host"],
+)
+
 genrule(
     name = "kernels",
-    srcs = ["//comm/compressors/tiled_hadamard:script_kernels.so"],
+    srcs = [":script_kernels.so"],
     outs = ["libstarling_kernels.so"],
     cmd = "cp $< $@",
     tags = ["manual"],

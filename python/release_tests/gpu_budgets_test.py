@@ -112,6 +112,28 @@ class BudgetsTest(unittest.TestCase):
                 self.assertEqual(row["host_waits"], 0)
                 self.assertLess(row["device_bytes"], 1.25 * of_ddp["device_bytes"])
 
+    @on(2)
+    def test_a_quantized_step_sweeps_its_buckets_at_most_four_times_more_than_ddp(self):
+        alone = self.alone()
+        ddp = nn.parallel.DistributedDataParallel(Net(), bucket_cap_mb=25 / SCALE)
+        (*_, of_ddp) = self.beyond("DDP", counts(ddp, adamw(ddp)[0], 3), alone)
+        (*_, row) = self.beyond("quantized", self.method("quantized_allreduce", 6), alone)
+        self.assertLess(row["device_bytes"] - of_ddp["device_bytes"], 4)
+
+    @on(1)
+    def test_accum_adamw_is_one_operation_without_a_temporary(self):
+        for dtype in torch.float32, torch.bfloat16:
+            model = Net(dtype)
+            optimizer = starling.AccumAdamW(model.parameters(), window=2)
+            counts(model, optimizer, 2)
+            torch.cuda.reset_peak_memory_stats()
+            before = gpus.counts()
+            optimizer.step()
+            optimizer.step()
+            self.assertEqual((gpus.counts() - before)["operations"], 2)
+            self.assertEqual((gpus.counts() - before)["host_waits"], 0)
+            self.assertEqual(torch.cuda.max_memory_allocated(), torch.cuda.memory_allocated())
+
     def assert_local_steps_are_free(self, name, alone, **options):
         rows = self.method("diloco", 4, set={"mixing.every_steps": 3}, **options)
         self.beyond(f"diloco, outer step{name}", rows[2:3], alone)

@@ -28,7 +28,7 @@ from staged_jobs import (
     started,
     wide_net,
 )
-from starling._base.gpu import _kernels, _tile_codec
+from starling._base.gpu import _kernel_checks, _kernel_library, _kernels
 from starling._loop import _stages
 from workers import assert_same, loss, on, train
 
@@ -38,7 +38,7 @@ STEPS = 10
 class KernelsTest(unittest.TestCase):
     @on(2)
     def test_sound_kernels_pass_their_check(self):
-        self.assertEqual(_tile_codec.problem_of(torch.device("cuda", dist.get_rank())), "")
+        self.assertEqual(_kernel_checks.problem_of(torch.device("cuda", dist.get_rank())), "")
 
     @on(2)
     def test_kernels_that_differ_from_the_host_in_one_process_are_not_used(self):
@@ -51,22 +51,24 @@ class KernelsTest(unittest.TestCase):
 
         on_nodes_of(1)
         pretend_waits(0.6)
+        _kernel_library.driver_version = lambda: "12.8"
         with mock.patch.object(_kernels, "decode_tiles", decode_wrongly), printed() as text:
             loop = started("DataParallel")
             train(*loop[:2], range(12))
         self.assertEqual(recipes_of(loop), ["methods/allreduce", "BF16"])
-        words = "will not quantize .* do not give the host's result"
+        words = "will not quantize .* CUDA 12.8, the kernel of tiled_hadamard .* the host's result"
         self.assertRegex(text.getvalue(), words)
 
     @on(2)
     def test_without_kernels_the_recipe_and_the_hook_are_refused_before_a_step(self):
-        with mock.patch.object(_tile_codec, "problem_of", return_value="it has no kernels"):
+        with mock.patch.object(_kernel_checks, "problem_of", return_value="it has no kernels"):
             for make in (
                 lambda: started("DataParallel", method="quantized_allreduce"),
                 lambda: started("Optimizer", method="quantized_allreduce", group="process"),
                 lambda: starling.register_quantized_hook(started("DDP").model),
+                lambda: started("DataParallel", method="gossip"),
             ):
-                with self.assertRaisesRegex(starling.ConfigError, "cannot quantize .* no kernels"):
+                with self.assertRaisesRegex(starling.ConfigError, "cannot run .* no kernels"):
                     make()
 
 

@@ -167,6 +167,40 @@ class ExactStageTest(unittest.TestCase):
         self.assertLess(job.train(20), 1.02)
 
 
+class Layers(nn.Module):
+    """Each is a bucket, and takes its share of STEP in the backward pass."""
+
+    def __init__(self, count):
+        super().__init__()
+        self.layers = nn.ModuleList(Weights() for _ in range(count))
+
+    def forward(self):
+        total = torch.zeros((), device="cuda")
+        for layer in self.layers:
+            total = total + layer()
+            total.register_hook(lambda _: gpus.compute(STEP / len(self.layers)))
+        return total
+
+
+class SideStreamTest(unittest.TestCase):
+    @on(3)
+    def test_the_backward_pass_does_not_wait_for_a_slow_link_before_its_end(self):
+        gpus.simulate_time()
+        gpus.set_link(ROWS * COLUMNS / STEP)
+        net = Layers(8)
+        model = starling.DataParallel(net, method="quantized_allreduce", bucket_cap_mb=0.5)
+        begin, last_layer, end = (torch.cuda.Event(enable_timing=True) for _ in range(3))
+        net.layers[0].weights.register_hook(lambda _: last_layer.record())
+        for _ in range(3):
+            loss = model()
+            begin.record()
+            loss.backward()
+            end.record()
+            torch.cuda.synchronize()
+        self.assertLess(begin.elapsed_time(last_layer), 1.05e3 * STEP)
+        self.assertGreater(begin.elapsed_time(end), 3e3 * STEP)
+
+
 class SiteTest(unittest.TestCase):
     @on(1)
     def test_a_wait_of_the_host_counts_only_from_when_the_gpu_has_run_dry(self):

@@ -1,10 +1,14 @@
 load("//core:library.bzl", "starling_library")
 load("//core:plugin.bzl", "plugin_library")
-load("//third_party/cuda:cuda_library.bzl", "cuda_shared_library")
 
 exports_files(
     ["tiled_hadamard_gpu.cu"],
     visibility = ["//tests/gpu:__pkg__"],
+)
+
+exports_files(
+    ["script_kernels.cu"],
+    visibility = ["//python/native:__pkg__"],
 )
 
 starling_library(
@@ -33,28 +37,11 @@ starling_library(
         "gpu_scales.cuh",
         "gpu_tile.cuh",
     ],
+    visibility = ["//python/native:__pkg__"],
     deps = [
         ":format",
         "//comm:blockwise_compressor",
         "//core/device:elements",
-    ],
-)
-
-# It needs a CUDA toolkit, but not --config=cuda.
-cuda_shared_library(
-    name = "script_kernels.so",
-    srcs = ["script_kernels.cu"],
-    hdrs = [
-        "gpu_blocks.cuh",
-        "gpu_codec.cuh",
-        "gpu_scales.cuh",
-        "gpu_tile.cuh",
-    ],
-    tags = ["manual"],
-    visibility = ["//python/native:__pkg__"],
-    deps = [
-        ":gpu_codec",
-        "//core/device/cuda:launch_headers",
     ],
 )
 

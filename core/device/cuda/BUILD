@@ -45,6 +45,15 @@ starling_library(
     ],
 )
 
+exports_files(["script_sums.cu"])
+
+starling_library(
+    name = "script_library",
+    srcs = [],
+    hdrs = ["script_library.cuh", "tensor_lists.cuh"],
+    deps = [":launch_headers", "//core:buffer", "//core/device:elements"],
+)
+
 # The same with the host as the card, for tests.
 starling_library(
     name = "on_host",

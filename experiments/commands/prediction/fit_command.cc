@@ -289,7 +289,7 @@ absl::StatusOr<int> FitKnownLinks(const FitOptions& options, const std::string& 
     return CellsMatch(row.cells, terms);
   };
   ASSIGN_OR_RETURN(const std::vector<bool> held_out, HeldOutRows(options, rows, matches));
-  if (options.model.model_bytes || !options.model.buckets_mb.empty() ||
+  if (options.model.has_size() || !options.model.buckets_mb.empty() ||
       !options.backward_shares.empty()) {
     return Wrong(
         "--model_bytes, --buckets_mb and --backward_shares do not apply to a table with gbps; its "

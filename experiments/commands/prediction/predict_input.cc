@@ -79,7 +79,7 @@ absl::StatusOr<bool> ReadConfig(const PredictionInputOptions& options,
     job->notes.push_back("the config's arms are left aside");
     job->config.clear_arm();
   }
-  if (options.model.model_bytes || !options.model.model.empty() || !job->config.has_model()) {
+  if (options.model.has_size() || !options.model.model.empty() || !job->config.has_model()) {
     RETURN_IF_ERROR(ProblemsStatus(Resolve(&job->config), job->locations));
     return false;
   }
@@ -164,7 +164,7 @@ absl::Status TakeFlags(const PredictionInputOptions& options, PredictionInput* i
   }
   if (options.link_gbps) RETURN_IF_ERROR(SetLinkRate(*options.link_gbps, &input->cluster));
   ModelOptions model = options.model;
-  if (model.model_bytes && model.buckets_mb.empty() && input->config.train().has_bucket_mb()) {
+  if (model.has_size() && model.buckets_mb.empty() && input->config.train().has_bucket_mb()) {
     model.buckets_mb = absl::StrCat(input->config.train().bucket_mb() * (1 << 20) / 1e6);
   }
   RETURN_IF_ERROR(model.Resize(&input->model, &input->notes));
@@ -211,16 +211,22 @@ absl::Status TakeMixing(PredictionInput* input) {
 void ModelOptions::AddTo(Flags* flags) {
   flags->Add("model", &model, "a model profile of the cluster, by name, or a file with one");
   flags->Add("model_bytes", &model_bytes, "size of the model");
+  flags->Add("parameters", &parameters, "size of the model in float32 parameters, such as 8e9");
   flags->Add("buckets_mb", &buckets_mb, "bucket size in MB (10^6 bytes), or all sizes: 26,26,95");
 }
 
 absl::Status ModelOptions::Resize(ModelProfile* profile, std::vector<std::string>* notes) const {
-  if (!model_bytes && buckets_mb.empty()) return absl::OkStatus();
+  if (!has_size() && buckets_mb.empty()) return absl::OkStatus();
+  if (model_bytes && parameters) return Wrong("give either --model_bytes or --parameters");
+  if (parameters && !(*parameters > 0)) {
+    return Wrong(absl::StrCat("--parameters=", *parameters, ": more than 0"));
+  }
   if (model_bytes && !(*model_bytes > 0)) {
     return Wrong(absl::StrCat("--model_bytes=", *model_bytes, ": more than 0"));
   }
   const double own_mb = ModelMb(*profile);
-  const double mb = model_bytes ? *model_bytes / 1e6 : own_mb;
+  const double given_bytes = model_bytes.value_or(sizeof(float) * parameters.value_or(0));
+  const double mb = has_size() ? given_bytes / 1e6 : own_mb;
   std::vector<double> sizes;
   if (buckets_mb.empty() && profile->bucket_size() > 0) {  // the profile's buckets, scaled
     for (const BucketProfile& bucket : profile->bucket())

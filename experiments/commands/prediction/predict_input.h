@@ -13,7 +13,7 @@
 //                            model, or else the cluster's first profile.
 //   --compute_ms             The time of a forward and backward pass. It replaces the times of the
 //                            profile.
-//   --model_bytes, --buckets_mb
+//   --model_bytes or --parameters, --buckets_mb
 //                            The size of the model and of its buckets. They replace the buckets of
 //                            the config's model or of the profile.
 //
@@ -40,9 +40,10 @@ namespace starling {
 // Says which model a prediction is about, and in which buckets workers exchange it.
 struct ModelOptions {
   std::string model, buckets_mb;
-  std::optional<double> model_bytes;
+  std::optional<double> model_bytes, parameters;
 
   void AddTo(Flags* flags);
+  bool has_size() const { return model_bytes || parameters; }
 
   // Gives `profile` the size and the buckets that the user asks for. This can lose the buckets'
   // shares of the backward pass, and `notes` then says so. An INVALID_ARGUMENT error names the flag

@@ -44,7 +44,7 @@ TEST(PredictionInput, ProfilesOfTheCluster) {
   EXPECT_EQ(input->model.name(), "transformer_base");
   EXPECT_EQ(input->cluster.workers_per_node(), 8);
   EXPECT_TRUE(input->notes.empty());
-  input = Read({"--cluster=t4_infiniband", "--model_bytes=505.2e6", "--compute_ms=80"});
+  input = Read({"--cluster=t4_infiniband", "--parameters=126.3e6", "--compute_ms=80"});
   ASSERT_TRUE(input.ok()) << input.status();
   EXPECT_NEAR(input->model.bucket(6).mb(), 2 * 94.8, 1e-9);
   EXPECT_EQ(input->model.bucket(6).backward_share(), 0.14);
@@ -127,6 +127,9 @@ TEST(PredictionInput, MistakesAreAnswered) {
             "cluster \"laptop\" has no model profile: say --model_bytes=N, or --model=FILE, or "
             "give a config");
   EXPECT_EQ(said({"--cluster=laptop", "--model_bytes=-1"}), "--model_bytes=-1: more than 0");
+  EXPECT_EQ(said({"--cluster=laptop", "--parameters=0"}), "--parameters=0: more than 0");
+  EXPECT_EQ(said({"--cluster=laptop", "--parameters=1", "--model_bytes=4"}),
+            "give either --model_bytes or --parameters");
   EXPECT_TRUE(absl::StrContains(
       said({"--cluster=dtfm_0_data_center", "--workers=128", "--model_bytes=1e6"}),
       "has 8 machines; 128 workers, 8 per machine, need 16"));

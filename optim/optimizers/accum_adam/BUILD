@@ -26,6 +26,26 @@ plugin_library(
     ],
 )
 
+exports_files(
+    ["script_accum_adam.cu"],
+    visibility = ["//python/native:__pkg__"],
+)
+
+# The headers of that file.
+starling_library(
+    name = "rules",
+    srcs = [],
+    hdrs = [
+        "accum_adam_kernel.h",
+        "accum_adam_rule-inl.h",
+    ],
+    visibility = ["//python/native:__pkg__"],
+    deps = [
+        "//core/ops:fused_pass",
+        "//optim/optimizers:adam_rule",
+    ],
+)
+
 starling_library(
     name = "benchmark_step",
     testonly = True,

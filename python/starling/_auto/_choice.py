@@ -55,6 +55,7 @@ class ModelSize(NamedTuple):
     item_bytes: float
     message_mb: float
     on_gpu: bool
+    codec_ms: float = 0
 
 
 def _copy_as(kind: Any, source: object) -> Any:

@@ -383,6 +383,10 @@ class ProcessGroupCommunicator(Communicator):
             stream = self._stream_for(exchange)
             with _waits.waiting(), _device.on_stream(stream):
                 self._await_works(exchange)
+                # The host is about to read the values, or to post a collective that torch's
+                # watchdog times.
+                if exchange.staged_receives or self._script_groups is not None:
+                    self.synchronize()
             with _device.on_stream(stream):
                 for values, staged in exchange.staged_receives:
                     values.copy_(staged)
@@ -407,9 +411,6 @@ class ProcessGroupCommunicator(Communicator):
             except RuntimeError as error:
                 self._fail(awaited, error, time.monotonic() - start)
             del exchange.works[0]  # gloo would wait for a second message.
-        # The host is about to read the values, or to post a collective that torch's watchdog times.
-        if exchange.staged_receives or self._script_groups is not None:
-            self.synchronize()
 
     def _wait_for(self, work: "dist.Work", wait: _watchdog.Wait, deadline: float) -> None:
         if self._timeouts is not None:

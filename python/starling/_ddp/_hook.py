@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 import torch
 
+from starling._base.gpu import _device
 from starling._ddp._buckets import Bucket, BucketSize, Position
 from starling._ddp._compression_meter import CompressionMeter
 from starling._ddp._quantized import BackwardPass, Codec, QuantizedAllReduce, RankPlacement
@@ -47,7 +48,8 @@ class GradientHook:
     """Replaces each bucket of a backward pass by its mean over some processes.
 
     All collectives come from the calling thread, in the order of the buckets. The means are
-    complete after the last bucket. On a GPU only the current stream waits for them.
+    complete after the last bucket. On a GPU only the current stream waits for them, and quantized
+    buckets travel on a side stream until then.
 
     Args:
         transport: It connects the processes.
@@ -77,6 +79,7 @@ class GradientHook:
         self._quantized: QuantizedAllReduce | None = None
         self._divisor = self.processes
         self._sums: list[_Sum] = []  # in flight
+        self._side_stream: torch.cuda.Stream | None = None
 
     def set_stage(self, stage: Stage, placement: RankPlacement, seed: int) -> None:
         """Sends the coming passes in the stage's bits. `seed` is that of the random rotations."""
@@ -125,6 +128,32 @@ class GradientHook:
         if not gradients.is_sparse:
             entries = gradients.numel()
             self.bucket_sizes.append(BucketSize(entries, gradients.nbytes, bucket.tensors))
+        if compute_stream is None and self._quantized is not None and gradients.is_cuda:
+            self._average_on_side_stream(bucket, position, entries)
+        else:
+            self._average(bucket, position, entries, compute_stream)
+
+    def _average_on_side_stream(self, bucket: Bucket, position: Position, entries: int) -> None:
+        """Keeps the backward pass from waiting for the link before its last bucket."""
+        device = bucket.gradients.device
+        compute_stream = torch.cuda.current_stream(device)
+        # With priority, the codec's kernels do not queue behind those of the backward pass.
+        self._side_stream = self._side_stream or torch.cuda.Stream(device, priority=-1)
+        self._side_stream.wait_stream(compute_stream)
+        if position.is_first and self.meter is not None:
+            self.meter.begin_pass()
+        with _device.on_stream(self._side_stream):
+            self._average(bucket, position, entries, compute_stream)
+        if position.is_last:
+            compute_stream.wait_stream(self._side_stream)
+
+    def _average(
+        self,
+        bucket: Bucket,
+        position: Position,
+        entries: int,
+        compute_stream: "torch.cuda.Stream | None",
+    ) -> None:
         meter = self.meter
         timing: contextlib.AbstractContextManager[None] = contextlib.nullcontext()
         if meter is not None and compute_stream is not None:

@@ -6,7 +6,7 @@ from typing import NamedTuple, Protocol
 import torch
 
 from starling import _engine
-from starling._base.gpu import _device, _kernels, _tile_codec
+from starling._base.gpu import _device, _kernel_checks, _kernels
 from starling._ddp._accumulation import PreviousMeans
 from starling._ddp._buckets import Bucket
 from starling._ddp._transport import Messages
@@ -77,9 +77,8 @@ class QuantizedAllReduce:
         self._transport = transport  # The engine holds no reference.
         self._is_on_gpu = _device.is_gpu(device)
         if self._is_on_gpu:
-            _device.use(device, deterministic=False)
-        if codec.name == _kernels.COMPRESSOR:
-            _tile_codec.require_kernels(device)
+            _device.use(device)
+            _kernel_checks.require_kernels(device, "quantized all-reduce")
         self._codec = _engine.BlockCodec(codec.name, codec.bits, self._is_on_gpu)
         self._engine = _engine.TwoStageAllReduce(self._codec, transport, node_of_rank, rank, seed)
         nodes = len(set(node_of_rank))
@@ -116,6 +115,8 @@ class QuantizedAllReduce:
         self._in_flight.append((bucket, buffer[0]))
         _unfinished.add(self)
         self._engine.begin(*of_pass, 1 / divisor, index, bucket.tensors, buffer)
+        if self._is_on_gpu:  # Only a side stream waits, so each bucket is decoded on its arrival.
+            self._engine.finish()
 
     def _repeat_means(self, device: torch.device) -> None:
         """Decodes a step's first pass again, so that steps of one pass need no copy of it."""

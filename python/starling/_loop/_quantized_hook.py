@@ -13,7 +13,7 @@ from starling._auto._report import print_message
 from starling._auto._stage_report import StageReport
 from starling._base import _torch_internals
 from starling._base._errors import ConfigError
-from starling._base.gpu import _device, _tile_codec
+from starling._base.gpu import _device, _kernel_checks
 from starling._comm import _nodes
 from starling._comm._host_group import HostGroup
 from starling._ddp._compression_meter import Compression, CompressionMeter
@@ -160,7 +160,9 @@ class HookedModel:
         is_on_one_machine = len(set(nodes)) == 1
         report = StageReport(len(nodes), None, self.is_first, is_on_one_machine)
         if not is_on_one_machine:
-            if problem := max(hosts.gather_objects(_tile_codec.problem_of(self._device)).values()):
+            if problem := max(
+                hosts.gather_objects(_kernel_checks.problem_of(self._device)).values()
+            ):
                 self._may_quantize = False
                 report.tell_no_kernels(problem)
         tuner = AllReduceTuner(len(nodes), self._device, report, not is_on_one_machine)

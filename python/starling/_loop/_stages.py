@@ -11,7 +11,7 @@ from starling._auto._choice import LocalSteps
 from starling._auto._probe import Probe, ProbeResult
 from starling._auto._stage_report import StageReport
 from starling._base._errors import ConfigError
-from starling._base.gpu import _kernels, _tile_codec
+from starling._base.gpu import _kernel_checks, _kernels
 from starling._checkpoints._saved_state import STAGES
 from starling._comm import _node_group
 from starling._comm._communicator import Call
@@ -160,7 +160,7 @@ class Stages:
 
     def _try_kernels(self) -> None:
         """Loads them before the first exchange. It is a collective call."""
-        problem = max(self.base.mesh.gather(lambda: _tile_codec.problem_of(self._device)))
+        problem = max(self.base.mesh.gather(lambda: _kernel_checks.problem_of(self._device)))
         if problem and not self.is_replayed:
             self._may_quantize = False
             self._report.tell_no_kernels(problem)

@@ -10,7 +10,7 @@ from starling._auto._choice import LocalSteps, ModelSize
 from starling._auto._probe import ProbeResult
 from starling._auto._stage_report import StageReport
 from starling._base._step_times import StepTimes
-from starling._base.gpu import _kernels
+from starling._base.gpu import _kernels, _tile_codec
 from starling._ddp._hook import GradientHook
 from starling._ddp._wait_meter import WaitMeter
 from starling._method.plan._stages import Method, Stage
@@ -72,6 +72,8 @@ class AllReduceTuner:
         self.controller = _engine.AutoController(workers)
         self.meter = WaitMeter(device)
         self.is_measuring = False
+        self._device = device
+        self._codec_ms = 0.0  # for the whole model, once a GPU has been timed
         self._is_on_gpu = device.type != "cpu"
         self._report = report
         self._adapts = adapts
@@ -115,6 +117,9 @@ class AllReduceTuner:
             if self.controller.needs_probe(waits, described):
                 self._obstacle = find_obstacle() if find_obstacle else ""
                 self.controller.add_probe(self._probe(job), bool(self._obstacle))
+                if self._is_on_gpu and described.may_quantize and not self._codec_ms:
+                    self._time_codec(job)
+                    described = self._describe(job)
             decision = self.controller.decide(waits, described)
             self._report.tell_decision(decision, waits, steps, self._obstacle)
             if decision.changes:
@@ -133,6 +138,11 @@ class AllReduceTuner:
     def _probe(self, job: TunedJob) -> ProbeResult:
         return job.probe()
 
+    def _time_codec(self, job: TunedJob) -> None:
+        entries = self._count_entries()
+        own_ms = entries * _tile_codec.ms_per_entry(self._device, entries)
+        self._codec_ms = float(job.gather(torch.tensor([own_ms], device="cpu")).max())
+
     def _describe(self, job: TunedJob) -> AutoJob:
         buckets = [size for hook in self._hooks for size in hook.bucket_sizes]
         entries = self._count_entries()
@@ -140,7 +150,11 @@ class AllReduceTuner:
         codec = _kernels.host_codec(_BITS_OF_MESSAGE)
         message_bytes = sum(codec.bytes(bucket.tensors, False) for bucket in buckets)
         model = ModelSize(
-            entries, sum(bucket_bytes) / entries, message_bytes / 1e6, self._is_on_gpu
+            entries,
+            sum(bucket_bytes) / entries,
+            message_bytes / 1e6,
+            self._is_on_gpu,
+            self._codec_ms,
         )
         return job.describe()._replace(
             model=model,

@@ -1,16 +1,14 @@
 """AccumAdam as a torch optimizer. optim/optimizers/accum_adam has the equations and the kernel."""
 
 import collections
-import functools
 import operator
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 import torch
 
-from starling import _engine
-from starling._base import _config, _torch_internals
-from starling._base.gpu import _update_rules
+from starling._base import _torch_internals
+from starling._base.gpu import _kernel_checks, _list_kernels
 from starling._model import _adamw_checkpoints
 from starling._model._parameters import is_sharded, local
 
@@ -22,21 +20,8 @@ _UNSUPPORTED = "amsgrad", "capturable", "differentiable"
 # tensors is least if `map` goes through whole columns.
 _Columns = Sequence[Sequence[torch.Tensor]]
 _states_of = operator.itemgetter(*_STATES)
-_memory_of = operator.attrgetter("dtype", "is_cpu", "nbytes")
+_memory_of = operator.attrgetter("dtype", "device", "nbytes")
 _PLAIN_CLASSES = {torch.Tensor, torch.nn.Parameter}  # A subclass may have no memory of its own.
-_KERNEL_TYPES = torch.float32, torch.float64
-
-
-@functools.lru_cache(maxsize=16)
-def _rule(beta1: float, beta2: float, eps: float, window: int) -> _engine.OptimizerRule:
-    config = {"beta1": beta1, "beta2": beta2, "eps": eps, "window": window}
-    optimizer = {"name": "accum_adamw", "config": config}
-    return _engine.OptimizerRule(_config.text({"optimizer": optimizer}))
-
-
-def _rule_of(group: dict[str, Any]) -> _engine.OptimizerRule:
-    beta1, beta2 = group["betas"]
-    return _rule(float(beta1), float(beta2), group["eps"], group["window"])
 
 
 def _check(group: dict[str, Any]) -> None:
@@ -84,18 +69,35 @@ def _as_real(tensor: torch.Tensor) -> torch.Tensor:
 
 
 def _fit_kernel(columns: _Columns) -> list[bool]:
-    """Says for each parameter whether all its operands are like arrays on the host."""
+    """Says for each parameter whether all its operands are like arrays of one type."""
     memories = zip(*(map(_memory_of, column) for column in columns), strict=True)
     layouts = zip(*(map(torch.Tensor.is_contiguous, column) for column in columns), strict=True)
     classes = zip(*(map(type, column) for column in columns), strict=True)
     return [
-        x.is_cpu
-        and x.dtype in _KERNEL_TYPES
-        and all(contiguous)
-        and len({*memory}) == 1
-        and _PLAIN_CLASSES.issuperset(kinds)
-        for x, memory, contiguous, kinds in zip(columns[0], memories, layouts, classes, strict=True)
+        all(contiguous) and len({*memory}) == 1 and _PLAIN_CLASSES.issuperset(kinds)
+        for memory, contiguous, kinds in zip(memories, layouts, classes, strict=True)
     ]
+
+
+def _update_unlike_arrays(step: _list_kernels.AccumAdamStep, row: Sequence[torch.Tensor]) -> None:
+    """Updates a tensor in the order of its memory, such as channels_last, or else on copies."""
+    x = row[0]
+    axes = sorted(range(x.dim()), key=x.stride, reverse=True)
+    dtype = torch.promote_types(x.dtype, torch.float32)
+
+    def is_array(one: torch.Tensor) -> bool:
+        is_alike = one.dtype == x.dtype and one.device == x.device
+        return type(one) in _PLAIN_CLASSES and one.is_contiguous() and is_alike
+
+    views = [operand.permute(axes) for operand in row]
+    arrays = [
+        one if is_array(one) else torch.empty(one.shape, dtype=dtype, device=x.device).copy_(one)
+        for one in views
+    ]
+    _list_kernels.accum_adam(step, [arrays])
+    for index, (view, updated) in enumerate(zip(views, arrays, strict=True)):
+        if index != 1 and updated is not view:
+            view.copy_(updated)
 
 
 class AccumAdamW(torch.optim.Optimizer):
@@ -200,18 +202,18 @@ class AccumAdamW(torch.optim.Optimizer):
         steps = map(torch.Tensor.item, counters)
         batches = collections.defaultdict(list)
         operands = zip(*columns, strict=True)
-        for one, step, fits_kernel in zip(operands, steps, _fit_kernel(columns), strict=True):
-            batches[int(step), one[0].device, one[0].dtype, fits_kernel].append(one)
-        rule = _rule_of(group)
-        for (step, _, dtype, fits_kernel), batch in batches.items():
-            settings = step, float(group["lr"]), float(group["weight_decay"])
+        for one, number, fits_kernel in zip(operands, steps, _fit_kernel(columns), strict=True):
+            batches[int(number), one[0].device, one[0].dtype, fits_kernel].append(one)
+        constants = *group["betas"], group["eps"], group["window"]
+        for (number, device, _, fits_kernel), rows in batches.items():
+            _kernel_checks.require_kernels(device, "AccumAdamW")
+            settings = *constants, number, group["lr"], group["weight_decay"]
+            step = _list_kernels.AccumAdamStep(*map(float, settings))
             if fits_kernel:
-                tensors = [(one[0].numel(), [*map(torch.Tensor.data_ptr, one)]) for one in batch]
-                threads = torch.get_num_threads()
-                rule.run_on_host(*settings, tensors, dtype == torch.float64, threads)
+                _list_kernels.accum_adam(step, rows)
             else:
-                of_batch = [list(column) for column in zip(*batch, strict=True)]
-                _update_rules.accum_adam(rule.numbers(*settings), *of_batch)
+                for row in rows:
+                    _update_unlike_arrays(step, row)
 
     @torch.no_grad()
     def step(self, closure: Callable[[], Any] | None = None) -> Any:

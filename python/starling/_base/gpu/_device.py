@@ -16,10 +16,10 @@ from starling._base.gpu import (
     _batches,
     _compressors,
     _constants,
+    _list_kernels,
     _progress_dots,
     _rows,
     _update_rules,
-    _weighted_sums,
 )
 
 # Address, number of elements, and their type.
@@ -49,7 +49,6 @@ class Scattered(NamedTuple):
 _Provide = Callable[[], torch.Tensor | Scattered]
 
 _gpu: torch.device | None = None
-_matches_cpu_bitwise = False
 # The memory that the engine knows, by address: its size, and what returns it as a flat tensor.
 _blocks: dict[int, tuple[int, _Provide]] = {}
 _block_starts: list[int] = []  # sorted, since a large model has thousands
@@ -98,13 +97,12 @@ def chunk() -> int:
     return _CHUNK
 
 
-def use(device: torch.device, deterministic: bool) -> None:
+def use(device: torch.device) -> None:
     """Makes `device` the GPU on which the engine allocates."""
-    global _gpu, _matches_cpu_bitwise
+    global _gpu
     if _blocks and device != _gpu:
         raise ConfigError(f"this process trains on {_gpu} already, so it cannot use {device}")
     _gpu = device
-    _matches_cpu_bitwise = deterministic or (_matches_cpu_bitwise and bool(_blocks))
 
 
 def _add_block(address: int, size: int, provide: _Provide) -> None:
@@ -221,12 +219,7 @@ def _chunks(*tensors: torch.Tensor) -> Iterator[tuple[torch.Tensor, ...]]:
 
 
 def _weighted_sum(weights: list[float], out: torch.Tensor, *sources: torch.Tensor) -> None:
-    if not _matches_cpu_bitwise and _weighted_sums.in_few_passes(weights, out, sources):
-        return
-    if _weighted_sums.in_place_as_on_cpu(weights, out, sources):
-        return
-    for part_of_out, *parts in _chunks(out, *sources):
-        _weighted_sums.as_on_cpu(weights, part_of_out, parts)
+    _list_kernels.weighted_sums(weights, [out], *([source] for source in sources))
 
 
 def _dot(_: list[float], x: torch.Tensor, y: torch.Tensor) -> float:
@@ -320,9 +313,8 @@ def _run_on_parts(
     if name == "convert":
         sources, targets = map(split, operands)
         _batches.copy_all(targets, sources)
-        return
-    for tensors in zip(*map(split, operands), strict=True):
-        _OPERATIONS[name](numbers, *tensors)
+    else:
+        _list_kernels.weighted_sums(numbers, *map(split, operands))
 
 
 def run(name: str, numbers: list[float], buffers: list[Buffer]) -> float:

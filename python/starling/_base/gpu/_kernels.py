@@ -1,23 +1,16 @@
-"""The compressor tiled_hadamard as two operators of torch, for tensors on the host or on a GPU.
-
-On a GPU they launch the compressor's script_kernels.cu on torch's current stream. They are
-operators so that an emulated GPU can replace them, as it does torch's own.
-"""
+"""The compressor tiled_hadamard for tensors on the host or, by script_kernels.cu, on a GPU."""
 
 import ctypes
 import functools
 from collections.abc import Sequence
-from pathlib import Path
 
 import torch
 
 from starling import _engine
-from starling._base._errors import RunError
+from starling._base.gpu._kernel_library import TYPES, array, launch, operator
 
 COMPRESSOR = "tiled_hadamard"
-_LIBRARY = Path(__file__).with_name("kernels.cuda.so")
 NUMBERS_PER_RUN = 9  # of a BlockRun (comm/blockwise_compressor.h)
-_TYPES = {torch.float32: 0, torch.float64: 1, torch.float16: 2, torch.bfloat16: 3}  # as DType
 
 Runs = Sequence[int]
 Stream = Sequence[int]  # the lower and the upper half of a random stream's key
@@ -27,25 +20,13 @@ class _TileCall(ctypes.Structure):
     """That of comm/compressors/tiled_hadamard/script_kernels.cu."""
 
     _fields_ = (
-        ("gpu", ctypes.c_int32),
-        ("bits", ctypes.c_int32),
-        ("stream", ctypes.c_void_p),
         ("runs", ctypes.POINTER(ctypes.c_int64)),
         ("run_count", ctypes.c_int64),
         ("shared", ctypes.c_uint64),
         ("values", ctypes.c_void_p),
         ("type", ctypes.c_int32),
+        ("bits", ctypes.c_int32),
     )
-
-
-@functools.cache
-def _library() -> ctypes.CDLL:
-    if not _LIBRARY.exists():
-        raise RunError("this package has no CUDA kernels; in a clone, build //python:kernels")
-    library = ctypes.CDLL(str(_LIBRARY))
-    library.StarlingEncodeTiles.restype = ctypes.c_char_p
-    library.StarlingDecodeTiles.restype = ctypes.c_char_p
-    return library
 
 
 @functools.cache
@@ -61,33 +42,30 @@ def _launch(
     name: str, values: torch.Tensor, runs: Runs, bits: int, stream: Stream, *more: object
 ) -> None:
     call = _TileCall(
-        gpu=values.device.index,
-        bits=bits,
-        stream=torch.cuda.current_stream(values.device).cuda_stream,
-        runs=(ctypes.c_int64 * len(runs))(*runs),
+        runs=array(ctypes.c_int64, runs),
         run_count=len(runs) // NUMBERS_PER_RUN,
         shared=_key(stream),
         values=values.data_ptr(),
-        type=_TYPES[values.dtype],
+        type=TYPES[values.dtype],
+        bits=bits,
     )
-    with torch.cuda.device(values.device):
-        error = getattr(_library(), name)(ctypes.byref(call), *more)
-    if error is not None:
-        raise RunError(f"the kernel {name} has not started: CUDA says {error.decode()}")
+    launch(name, values.device, ctypes.byref(call), *more)
 
 
-def _encode(
+def _encode_on_gpu(
     values: torch.Tensor, message: torch.Tensor, runs: Runs, bits: int, stream: Stream
 ) -> None:
-    if values.is_cuda:
-        address = ctypes.c_void_p(message.data_ptr())
-        _launch("StarlingEncodeTiles", values, runs, bits, stream, address)
-    else:
-        kind = _TYPES[values.dtype]
-        host_codec(bits).encode(runs, values.data_ptr(), kind, _key(stream), message.data_ptr())
+    _launch("StarlingEncodeTiles", values, runs, bits, stream, ctypes.c_void_p(message.data_ptr()))
 
 
-def _decode(  # noqa: PLR0917 (The dispatcher passes all arguments by position.)
+def _encode_on_host(
+    values: torch.Tensor, message: torch.Tensor, runs: Runs, bits: int, stream: Stream
+) -> None:
+    kind = TYPES[values.dtype]
+    host_codec(bits).encode(runs, values.data_ptr(), kind, _key(stream), message.data_ptr())
+
+
+def _decode_on_gpu(  # noqa: PLR0917 (The dispatcher passes all arguments by position.)
     messages: Sequence[torch.Tensor],
     out: torch.Tensor,
     runs: Runs,
@@ -96,36 +74,41 @@ def _decode(  # noqa: PLR0917 (The dispatcher passes all arguments by position.)
     weights: Sequence[float],
     adds: bool,
 ) -> None:
-    addresses = [message.data_ptr() for message in messages]
-    if out.is_cuda:
-        count = len(messages)
-        terms = (ctypes.c_void_p * count)(*addresses), (ctypes.c_double * count)(*weights), count
-        _launch("StarlingDecodeTiles", out, runs, bits, stream, *terms, ctypes.c_bool(adds))
-    else:
-        sources = [*zip(weights, addresses, strict=True)]
-        kind = _TYPES[out.dtype]
-        host_codec(bits).decode(runs, sources, _key(stream), adds, out.data_ptr(), kind)
+    addresses = array(ctypes.c_void_p, [message.data_ptr() for message in messages])
+    terms = addresses, array(ctypes.c_double, weights), len(messages)
+    _launch("StarlingDecodeTiles", out, runs, bits, stream, *terms, ctypes.c_bool(adds))
 
 
-@functools.cache
-def _operators() -> torch.library.Library:
-    """They stay defined while the result lives."""
-    library = torch.library.Library("starling", "DEF")
-    common = "int[] runs, int bits, int[] stream"
-    library.define(f"encode_tiles(Tensor values, Tensor(a!) message, {common}) -> ()")
-    terms = "float[] weights, bool adds"
-    library.define(f"decode_tiles(Tensor[] messages, Tensor(a!) out, {common}, {terms}) -> ()")
-    library.impl("encode_tiles", _encode, "CompositeExplicitAutograd")
-    library.impl("decode_tiles", _decode, "CompositeExplicitAutograd")
-    return library
+def _decode_on_host(  # noqa: PLR0917
+    messages: Sequence[torch.Tensor],
+    out: torch.Tensor,
+    runs: Runs,
+    bits: int,
+    stream: Stream,
+    weights: Sequence[float],
+    adds: bool,
+) -> None:
+    sources = [*zip(weights, map(torch.Tensor.data_ptr, messages), strict=True)]
+    host_codec(bits).decode(runs, sources, _key(stream), adds, out.data_ptr(), TYPES[out.dtype])
+
+
+_FORMAT = "int[] runs, int bits, int[] stream"
+_encode_tiles = operator(
+    "encode_tiles", f"Tensor values, Tensor(a!) message, {_FORMAT}", _encode_on_host, _encode_on_gpu
+)
+_decode_tiles = operator(
+    "decode_tiles",
+    f"Tensor[] messages, Tensor(a!) out, {_FORMAT}, float[] weights, bool adds",
+    _decode_on_host,
+    _decode_on_gpu,
+)
 
 
 def encode_tiles(
     values: torch.Tensor, message: torch.Tensor, runs: Runs, bits: int, stream: Stream
 ) -> None:
     """As BlockCodec::EncodeBlocks, for flat tensors."""
-    _operators()
-    torch.ops.starling.encode_tiles(values, message, runs, bits, stream)
+    _encode_tiles(values, message, runs, bits, stream)
 
 
 def decode_tiles(
@@ -138,7 +121,6 @@ def decode_tiles(
     adds: bool,
 ) -> None:
     """As BlockCodec::DecodeBlocks. Each term is a weight and a message."""
-    _operators()
     weights = [weight for weight, _ in terms]
     messages = [message for _, message in terms]
-    torch.ops.starling.decode_tiles(messages, out, runs, bits, stream, weights, adds)
+    _decode_tiles(messages, out, runs, bits, stream, weights, adds)

@@ -1,14 +1,15 @@
-"""Sends flat tensors through the compressor tiled_hadamard, and checks a GPU's kernels for it."""
+"""Sends flat tensors through the compressor tiled_hadamard, and times that."""
 
-import functools
-import math
 from collections.abc import Sequence
 
 import torch
 
 from starling import _engine
-from starling._base._errors import ConfigError, RunError
-from starling._base.gpu import _kernels
+from starling._base.gpu import _instants, _kernels
+
+_TIMED_COLUMNS = 1024
+_MOST_TIMED_ENTRIES = 6 << 20  # as in a bucket of DDP's
+_TIMED_RUNS = 3
 
 
 class TileCodec:
@@ -30,48 +31,15 @@ class TileCodec:
         _kernels.decode_tiles(terms, out, self._runs, self._bits, stream, adds=False)
 
 
-_SHAPES = [64, 132], [9], [37, 21]
-
-
-def _sample(dtype: torch.dtype) -> torch.Tensor:
-    """Returns values of _SHAPES with dense, flagged and sparse blocks, and a NaN."""
-    generator = torch.Generator().manual_seed(0)
-    count = sum(map(math.prod, _SHAPES))
-    values = torch.randn(count, generator=generator, dtype=torch.float32, device="cpu")
-    values[2000:4000:3] = 0
-    values[4000:6000] *= values[4000:6000] > 1.5
-    values[7000] = math.nan
-    return values.to(dtype)
-
-
-def _has_bits_of_host(device: torch.device, bits: int, dtype: torch.dtype) -> bool:
-    codec = TileCodec(bits, _engine.FlatTensors(_SHAPES))
-    results = []
-    for values in _sample(dtype), _sample(dtype).to(device):
+def ms_per_entry(device: torch.device, entries: int) -> float:
+    """Times the encoding and decoding of a bucket of a model with so many `entries`, on a GPU."""
+    rows = max(1, min(entries // 8, _MOST_TIMED_ENTRIES) // _TIMED_COLUMNS)
+    codec = TileCodec(4, _engine.FlatTensors([[rows, _TIMED_COLUMNS]]))
+    values = torch.arange(rows * _TIMED_COLUMNS, dtype=torch.float32, device=device).sin_()
+    instants = [_instants.now(device)]
+    for _ in range(_TIMED_RUNS):
         message = codec.encode(values, 0)
-        codec.decode_mean([message, message], 0, values)
-        results.append((message.cpu(), values.cpu().double().nan_to_num(math.pi)))
-    return all(map(torch.equal, *results))
-
-
-@functools.cache
-def problem_of(device: torch.device) -> str:
-    """Returns why the codec cannot run on `device`, or "". It loads each kernel, and tries it."""
-    if device.type == "cpu":
-        return ""
-    if device.type != "cuda" or torch.version.hip:
-        return f"the kernels are for CUDA, not for {'ROCm' if torch.version.hip else device.type}"
-    cases = (4, torch.float32), (2, torch.bfloat16), (3, torch.float16), (8, torch.float64)
-    try:
-        wrong = [dtype for bits, dtype in cases if not _has_bits_of_host(device, bits, dtype)]
-    except RunError as error:
-        return str(error)
-    if not wrong:
-        return ""
-    gpu = torch.cuda.get_device_name(device)
-    return f"on the {gpu}, the kernels for {wrong[0]} do not give the host's result"
-
-
-def require_kernels(device: torch.device) -> None:
-    if problem := problem_of(device):
-        raise ConfigError(f"{_kernels.COMPRESSOR} cannot quantize on {device}: {problem}")
+        codec.decode_mean([message], 0, values)
+        instants.append(_instants.now(device))
+    torch.cuda.current_stream(device).synchronize()
+    return min(map(_instants.elapsed_ms, instants, instants[1:])) / len(values)

@@ -8,8 +8,6 @@ from collections.abc import Callable
 
 import torch
 
-from starling._base._torch_internals import for_each
-
 
 def _penalized(g: torch.Tensor, x: torch.Tensor, weight_decay: float) -> torch.Tensor:
     return g.add(x, alpha=weight_decay) if weight_decay else g
@@ -48,32 +46,22 @@ def _adam(
     x.addcdiv_(m, v.sqrt().add_(eps / root_second), value=-step_size / root_second)
 
 
-def accum_adam(numbers: list[float], *operands: list[torch.Tensor]) -> None:
-    """Takes a list of tensors in place of each tensor."""
-    beta1, beta2, eps, shrink, l2, step_size, root_second, share, ends_window = numbers
-    x, g, mean, m, v = operands
-    if shrink != 1:
-        for_each("mul_", x, shrink)
-    if l2:
-        g = [_penalized(one, weights, l2) for one, weights in zip(g, x, strict=True)]
-    for_each("add_", mean, g, alpha=share)
-    first = for_each("mul", m, beta1)
-    for_each("add_", first, g, alpha=1 - beta1)
-    root = for_each("mul", v, beta2)
-    for_each("addcmul_", root, g, g, value=1 - beta2)
-    for_each("sqrt_", root)
-    for_each("add_", root, eps / root_second)
-    for_each("addcdiv_", x, first, root, value=-step_size / root_second)
+def _accum_adam(
+    numbers: list[float], x: torch.Tensor, g: torch.Tensor, *state: torch.Tensor
+) -> None:
+    *of_adam, share, ends_window = numbers
+    beta1, beta2, _, _, l2, *_ = of_adam
+    mean, m, v = state
+    mean.add_(_penalized(g, x, l2), alpha=share)
+    _adam(of_adam, x, g, m.clone(), v.clone())
     if ends_window:
-        for_each("mul_", m, beta1)
-        for_each("add_", m, mean, alpha=1 - beta1)
-        for_each("mul_", v, beta2)
-        for_each("addcmul_", v, mean, mean, value=1 - beta2)
-        for_each("zero_", mean)
+        m.lerp_(mean, 1 - beta1)
+        v.mul_(beta2).addcmul_(mean, mean, value=1 - beta2)
+        mean.zero_()
 
 
 RULES: dict[str, Callable[..., None]] = {
-    "accum_adam": lambda numbers, *tensors: accum_adam(numbers, *([one] for one in tensors)),
+    "accum_adam": _accum_adam,
     "adam": _adam,
     "sgd": _sgd,
     "sign_sgd": _sign_sgd,

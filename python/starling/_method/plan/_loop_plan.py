@@ -11,7 +11,7 @@ import torch
 from starling import _engine
 from starling._base import _config
 from starling._base._errors import ConfigError
-from starling._base.gpu import _device, _kernels, _tile_codec
+from starling._base.gpu import _device, _kernel_checks, _kernels
 from starling._comm._terms import Agreement, Term
 from starling._comm._worker_mesh import WorkerMesh
 from starling._method._shard_layout import unwrapped_name
@@ -120,7 +120,7 @@ class Plan:
         self.weight_decays = [None] * len(groups) if has_inner else _weight_decays(groups)
         self.on_gpu = _device.is_gpu(parameters.device)
         if self.on_gpu:
-            _device.use(parameters.device, options.deterministic or mesh.has_cpus)
+            _device.use(parameters.device)
         # A GPU gains nothing from small pieces, unless they overlap with the backward pass.
         self.is_whole = not (mesh.has_cpus or options.in_backward)
         saves_memory = self.is_whole and not options.deterministic
@@ -180,9 +180,8 @@ class Plan:
                 f"another algorithm, so mixing.every_steps stays {self.facts.every_steps}"
             )
         self._check_stages()
-        if self.facts.compressor == _kernels.COMPRESSOR:
-            if not (self.uses_hook and self.asked.is_auto):
-                _tile_codec.require_kernels(parameters.device)
+        if not (self.uses_hook and (self.asked.is_auto or self.is_plain_ddp)):
+            _kernel_checks.require_kernels(parameters.device, "this method")
         if len(optimizers_in(optimizer)) > 1:
             self._check_with_several_optimizers()
         if options.process_group is not None:
@@ -197,8 +196,6 @@ class Plan:
     def _plan_in_engine(self) -> None:
         self.engine_plan = _engine.LoopPlan(**self._request)
         self.facts = Facts.of(self.engine_plan)
-        if self.on_gpu and self._sites_place_state_freely:
-            _device.use(self.parameters.device, deterministic=True)
 
     @property
     def _sites_place_state_freely(self) -> bool:

@@ -1,0 +1,89 @@
+"""A script's CUDA kernels, compiled for the host and called as on a GPU, beside the host's code."""
+
+import contextlib
+import itertools
+import pathlib
+import types
+import unittest
+from unittest import mock
+
+import torch
+from starling._base.gpu import _kernel_checks, _kernel_library, _kernels, _list_kernels
+
+TYPES = torch.float32, torch.bfloat16, torch.float16, torch.float64
+# More tensors than one launch takes: empty ones, unaligned ones, and some of several blocks.
+SIZES = [8, 0, 1, 3, 8192, 8193, 20_001, *range(70)]
+_LIBRARY = pathlib.Path(__file__).parents[1] / "native/kernels_on_host.so"
+
+
+@contextlib.contextmanager
+def as_on_gpu():
+    """Inside, tensors on the CPU go to the kernels."""
+    cuda = types.SimpleNamespace(
+        device=lambda _: contextlib.nullcontext(),
+        current_device=lambda: 0,
+        current_stream=lambda: types.SimpleNamespace(cuda_stream=0),
+    )
+    with (
+        mock.patch.object(_kernel_library, "_LIBRARY", _LIBRARY),
+        mock.patch.object(_kernel_library, "torch", types.SimpleNamespace(cuda=cuda)),
+        mock.patch.object(_kernels, "_encode_tiles", _kernels._encode_on_gpu),
+        mock.patch.object(_kernels, "_decode_tiles", _kernels._decode_on_gpu),
+        mock.patch.object(_list_kernels, "_weighted_sums", _list_kernels._sums_on_gpu),
+        mock.patch.object(_list_kernels, "_step_on_host", _list_kernels._step_on_gpu),
+    ):
+        yield
+
+
+def vectors(*dtypes):
+    generator = torch.Generator().manual_seed(0)
+    return [torch.randn(sum(SIZES), generator=generator).to(dtype) for dtype in dtypes]
+
+
+class KernelsTest(unittest.TestCase):
+    def assert_as_on_host(self, compute):
+        expected = compute()
+        with as_on_gpu():
+            found = compute()
+        torch.testing.assert_close(found, expected, rtol=0, atol=0, equal_nan=True)
+        return found
+
+    def test_the_cases_that_a_gpu_must_pass(self):
+        for case, dtype in itertools.product(_kernel_checks.CASES.values(), TYPES):
+            self.assert_as_on_host(lambda c=case, t=dtype: c(_kernel_checks._sample(t)))
+
+    def test_sums_of_mixed_types_in_place_and_with_more_terms_than_a_launch_takes(self):
+        def compute(dtypes):
+            flat = vectors(*dtypes)
+            terms = [vector.split(SIZES) for vector in flat]
+            weights = [1 / (2 + index) for index in range(len(terms))]
+            exact = sum(weight * one.double() for weight, one in zip(weights, flat, strict=True))
+            _list_kernels.weighted_sums(weights, terms[-1], *terms)
+            return flat[-1], exact.to(dtypes[-1])
+
+        for dtypes in TYPES[:1], TYPES[:2], TYPES[:3], TYPES, 131 * TYPES[:1]:
+            torch.testing.assert_close(*self.assert_as_on_host(lambda t=dtypes: compute(t)))
+
+    def test_accum_adam_inside_a_window_and_at_its_end(self):
+        def compute(dtype):
+            flat = vectors(*5 * [dtype])
+            flat[-1].abs_()
+            rows = [*zip(*(vector.split(SIZES) for vector in flat), strict=True)]
+            for number in range(1, 5):
+                step = _list_kernels.AccumAdamStep(0.9, 0.99, 1e-3, 3, number, 0.1, 0.01)
+                _list_kernels.accum_adam(step, rows)
+            return flat
+
+        for dtype in TYPES:
+            x, gradient, *_ = self.assert_as_on_host(lambda t=dtype: compute(t))
+            first_x, first_gradient = vectors(dtype, dtype)
+            self.assertTrue(torch.equal(gradient, first_gradient))
+            self.assertGreater(float((x - first_x).double().abs().mean()), 0.1)
+
+    def test_the_drivers_version_is_read(self):
+        with as_on_gpu():
+            self.assertEqual(_kernel_library.driver_version(), "13.0")
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,89 @@
+"""Compares each CUDA kernel with the host's code on a small case, before a device is trusted."""
+
+import functools
+import itertools
+import math
+from collections.abc import Callable
+
+import torch
+
+from starling import _engine
+from starling._base._errors import ConfigError, RunError
+from starling._base.gpu import _kernel_library, _kernels, _list_kernels
+from starling._base.gpu._tile_codec import TileCodec
+
+_SHAPES = [64, 132], [9], [37, 21]
+_SIZES = [*map(math.prod, _SHAPES)]
+_BITS = {torch.float32: 4, torch.bfloat16: 2, torch.float16: 3, torch.float64: 8}
+
+# It takes four vectors on one device, and returns its results.
+_Case = Callable[[torch.Tensor], list[torch.Tensor]]
+
+
+def _sample(dtype: torch.dtype) -> torch.Tensor:
+    """Returns vectors of _SHAPES with dense, flagged and sparse blocks, and a NaN."""
+    generator = torch.Generator().manual_seed(0)
+    values = torch.randn(4, sum(_SIZES), generator=generator, dtype=torch.float32, device="cpu")
+    values[:, 2000:4000:3] = 0
+    values[:, 4000:6000] *= values[:, 4000:6000] > 1.5
+    values[:, 7000] = math.nan
+    return values.to(dtype)
+
+
+def _codec(vectors: torch.Tensor) -> list[torch.Tensor]:
+    codec = TileCodec(_BITS[vectors.dtype], _engine.FlatTensors(_SHAPES))
+    message = codec.encode(vectors[0], 0)
+    codec.decode_mean([message, message], 0, vectors[0])
+    return [message, vectors]
+
+
+def _weighted_sums(vectors: torch.Tensor) -> list[torch.Tensor]:
+    terms = [vector.split(_SIZES) for vector in vectors]
+    _list_kernels.weighted_sums([0.3, -1, 0.7, 2], terms[1], *terms)
+    return [vectors]
+
+
+def _accum_adam(vectors: torch.Tensor) -> list[torch.Tensor]:
+    second_moments = vectors[3].abs()
+    rows = [*zip(*(vector.split(_SIZES) for vector in (*vectors, second_moments)), strict=True)]
+    for number in 1, 2:
+        step = _list_kernels.AccumAdamStep(0.9, 0.99, 1e-3, 2, number, lr=0.1, weight_decay=0.1)
+        _list_kernels.accum_adam(step, rows)
+    return [vectors, second_moments]
+
+
+CASES: dict[str, _Case] = {
+    _kernels.COMPRESSOR: _codec,
+    "weighted sums": _weighted_sums,
+    "AccumAdamW": _accum_adam,
+}
+
+
+def _comparable(results: list[torch.Tensor]) -> torch.Tensor:
+    return torch.cat([one.cpu().double().nan_to_num(math.pi).flatten() for one in results])
+
+
+@functools.cache
+def problem_of(device: torch.device) -> str:
+    """Returns why the kernels cannot run on `device`, or "". It loads each one, and tries it."""
+    if device.type == "cpu":
+        return ""
+    if device.type != "cuda" or torch.version.hip:
+        return f"the kernels are for CUDA, not for {'ROCm' if torch.version.hip else device.type}"
+    try:
+        for (name, case), dtype in itertools.product(CASES.items(), _BITS):
+            expected = _comparable(case(_sample(dtype)))
+            if not torch.equal(_comparable(case(_sample(dtype).to(device))), expected):
+                return (
+                    f"on the {torch.cuda.get_device_name(device)}, with a driver for CUDA "
+                    f"{_kernel_library.driver_version()}, the kernel of {name} for {dtype} does "
+                    "not give the host's result"
+                )
+    except RunError as error:
+        return str(error)
+    return ""
+
+
+def require_kernels(device: torch.device, user: str) -> None:
+    if problem := problem_of(device):
+        raise ConfigError(f"{user} cannot run on {device}: {problem}")
