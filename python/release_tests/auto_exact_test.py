@@ -25,7 +25,7 @@ from staged_jobs import (
     wide_net,
 )
 from starling._loop._handle import TrainingHandle
-from starling._loop._stages import bucket_mb_between_hosts
+from starling._loop._regimes import bucket_mb_between_hosts
 from torch import nn
 from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
 from torch.distributed.device_mesh import init_device_mesh

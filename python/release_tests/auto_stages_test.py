@@ -32,7 +32,7 @@ from staged_jobs import (
     wide_net,
 )
 from starling._base._torch_internals import IGNORED_BY_DDP
-from starling._loop import _stages
+from starling._loop import _regimes
 from torch import nn
 from torch.distributed.algorithms.ddp_comm_hooks.default_hooks import (
     allreduce_hook,
@@ -132,7 +132,7 @@ class ChoiceTest(unittest.TestCase):
     def test_a_plain_loop_stays_synchronous_and_is_told_once_what_local_steps_need(self):
         pretend_waits(VERY_SLOW)
         for api, longest_seconds in zip(APIS, (20, -1e9), strict=True):
-            limit = mock.patch.object(_stages, "_LONGEST_ALL_REDUCE_SECONDS", longest_seconds)
+            limit = mock.patch.object(_regimes, "_LONGEST_ALL_REDUCE_SECONDS", longest_seconds)
             with limit, told(None), printed() as text:
                 loop = started(api)
                 train(*loop[:2], range(60))
@@ -192,7 +192,7 @@ class ChoiceTest(unittest.TestCase):
     @two_nodes
     def test_the_probe_spares_a_very_slow_link_the_first_stage(self):
         pretend(exchange_steps=3)
-        with mock.patch.object(_stages, "_LONGEST_ALL_REDUCE_SECONDS", -1e9), printed() as text:
+        with mock.patch.object(_regimes, "_LONGEST_ALL_REDUCE_SECONDS", -1e9), printed() as text:
             loop = started("DataParallel", local_steps=True)
             train(*loop[:2])
         self.assertEqual(changes_of(loop), {RECIPE: 0})
@@ -330,7 +330,7 @@ class ObstaclesTest(unittest.TestCase):
             train(model, optimizer)
 
         # It times only its own hook, so only the probe at the start can find the link slow.
-        with mock.patch.object(_stages, "_LONGEST_ALL_REDUCE_SECONDS", -1e9):
+        with mock.patch.object(_regimes, "_LONGEST_ALL_REDUCE_SECONDS", -1e9):
             model = self.check("a communication hook of its own", script=with_hook)
         self.assertEqual(len(model.history["choice"]), 1)
 

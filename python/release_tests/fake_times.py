@@ -6,7 +6,7 @@ from starling._auto._timing import StepTimer
 from starling._auto._worker_times import WorkerTimes
 from starling._base._step_times import StepTimes
 from starling._loop._tuner import AllReduceTuner, TunedJob
-from starling._method.plan._stages import Method
+from starling._method.plan._regimes import Method
 
 STEP_MS = 100.0
 _measure = StepTimer._of_process

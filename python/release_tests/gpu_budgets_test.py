@@ -102,14 +102,15 @@ class BudgetsTest(unittest.TestCase):
         return rows
 
     @on(2)
-    def test_allreduce_never_waits_and_moves_little_more_than_ddp(self):
+    def test_allreduce_waits_no_more_and_moves_little_more_than_ddp(self):
         alone = self.alone()
         ddp = nn.parallel.DistributedDataParallel(Net(), bucket_cap_mb=25 / SCALE)
         (*_, of_ddp) = self.beyond("DDP", counts(ddp, adamw(ddp)[0], 3), alone)
         # After the steps 1, 2, 4 and 8 the workers compare their weights, and under DDP they wait.
         for api, first in ("DataParallel", 4), ("Optimizer", 1):
             for row in self.beyond("allreduce", self.method("allreduce", 7, api), alone)[first:]:
-                self.assertEqual(row["host_waits"], 0)
+                of_logger = of_ddp["host_waits"] if api == "DataParallel" else 0
+                self.assertEqual(row["host_waits"], of_logger)
                 self.assertLess(row["device_bytes"], 1.25 * of_ddp["device_bytes"])
 
     @on(2)

@@ -29,7 +29,7 @@ from staged_jobs import (
     wide_net,
 )
 from starling._base.gpu import _kernel_checks, _kernel_library, _kernels
-from starling._loop import _stages
+from starling._loop import _regimes
 from workers import assert_same, loss, on, train
 
 STEPS = 10
@@ -185,7 +185,7 @@ class ChangeTest(unittest.TestCase):
         pretend_waits(99)
         pretend(exchange_steps=1)
         for is_full in False, dist.get_rank() == 3:
-            with mock.patch.object(_stages, "has_room_on_gpu", return_value=not is_full):
+            with mock.patch.object(_regimes, "has_room_on_gpu", return_value=not is_full):
                 loop = started("DataParallel", local_steps=True)
                 train(*loop[:2], range(STEPS), lambda _: torch.cuda.synchronize())
             self.assertEqual(recipes_of(loop)[-1], "methods/slow_link")

@@ -24,7 +24,7 @@ from staged_jobs import (
     started,
     wide_net,
 )
-from starling._loop import _stages
+from starling._loop import _regimes
 from torch import nn
 from torch.nn.parallel import DistributedDataParallel
 from workers import assert_same, loss, on, run, train
@@ -260,7 +260,7 @@ class AutoTest(unittest.TestCase):
     @on(2)
     def test_a_link_that_is_too_slow_for_an_exact_step_begins_quantized(self):
         on_nodes_of(1)
-        with mock.patch.object(_stages.Stages, "_takes_too_long", lambda _, bits=0: not bits):
+        with mock.patch.object(_regimes.Regimes, "_takes_too_long", lambda _, bits=0: not bits):
             for api in APIS:
                 loop = started(api)
                 with printed() as text:

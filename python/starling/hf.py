@@ -32,7 +32,7 @@ from starling._loop._handle import (
 from starling._loop._optimizer import Optimizer
 from starling._method.plan._frozen_properties import pretrained_weights
 from starling._method.plan._options import full_name
-from starling._method.plan._stages import QUANTIZED
+from starling._method.plan._regimes import QUANTIZED
 
 if TYPE_CHECKING:
     from torch.utils.data import DataLoader

@@ -1,7 +1,7 @@
 """Starling's record during a SynchronousTraining, in the form of _saved_state.py.
 
-It holds the step and the stages so far, and for starling.Optimizer the weights. Any process's
-record serves all. A load may bring that of a later stage, which only a training can resume from.
+It holds the step and the regimes so far, and for starling.Optimizer the weights. Any process's
+record serves all. A load may bring that of a later regime, which only a training can resume from.
 """
 
 from collections.abc import Mapping
@@ -12,12 +12,12 @@ import torch
 from starling._base import _torch_internals
 from starling._base._errors import ConfigError
 from starling._checkpoints import _load_planner, _record_age, _saved_state
-from starling._checkpoints._saved_state import KEY, STAGES, Record, StepSource
+from starling._checkpoints._saved_state import KEY, REGIMES, Record, StepSource
 from starling._method._shard_layout import unwrapped_name
 from starling._method.engine._session import Session
-from starling._method.plan import _engine_state, _stages
+from starling._method.plan import _engine_state, _regimes
 from starling._method.plan._loop_plan import Plan
-from starling._method.plan._stages import Method, Stage
+from starling._method.plan._regimes import Method, Regime
 from starling._model import _optimizer_state
 from starling._model._parameters import Groups, Parameters, local
 
@@ -29,7 +29,7 @@ class LoadedRecord(NamedTuple):
 
     steps: int
     step_source: StepSource
-    stages: list[Stage]
+    regimes: list[Regime]
     bytes_sent: int = 0
     keeps_local_steps: bool = False  # It then has the state of the recipe.
 
@@ -39,7 +39,7 @@ class LoadedRecord(NamedTuple):
 
 
 def record_of(
-    moments: Mapping[Any, Any], steps: int, stages: list[Stage], bytes_sent: int
+    moments: Mapping[Any, Any], steps: int, regimes: list[Regime], bytes_sent: int
 ) -> Record:
     # An optimizer that shards its state may add that only afterwards.
     updates = _optimizer_state.update_count(moments) if moments else steps
@@ -47,9 +47,9 @@ def record_of(
     return {
         "format": _saved_state.FORMAT_IN_GROUP,
         "steps": steps,
-        "method": _stages.ALL_REDUCE,
+        "method": _regimes.ALL_REDUCE,
         "workers": torch.distributed.get_world_size(),
-        STAGES: _stages.to_text(stages),
+        REGIMES: _regimes.to_text(regimes),
         _load_planner.STAMP: [*_record_age.Stamp(steps, updates, None)],
         _SHARD: {"shared": shared, "worker 0": {"steps": steps, "bytes_sent": bytes_sent}},
     }
@@ -92,7 +92,7 @@ def _own_part(state: Mapping[str, Any]) -> Record:
 
 
 def restore_weights(state: Mapping[str, Any], session: Session, groups: Groups) -> None:
-    """Gives the model the weights and buffers of a record of any stage, if that has them."""
+    """Gives the model the weights and buffers of a record of any regime, if that has them."""
     record = _own_part(state)
     if "parameters" not in record:
         return
@@ -120,7 +120,7 @@ def read(
     try:
         record = _own_part(state)
         steps = int(record["steps"])
-        stages = _stages.from_text(record[STAGES]) if record.get(STAGES) else []
+        regimes = _regimes.from_text(record[REGIMES]) if record.get(REGIMES) else []
         age = None
         if not (is_fresh or KEY in state):
             age = _record_age.steps_since(_saved_state.in_first_group(state), moments)
@@ -128,14 +128,14 @@ def read(
         bytes_sent = int(record.get("bytes_sent", 0))
     except (KeyError, TypeError, AttributeError) as error:
         raise ConfigError(f"the state is damaged: {error!r}") from error
-    exact = [Stage(0, Method.EXACT)]
+    exact = [Regime(0, Method.EXACT)]
     if age is not None:  # A job without Starling has trained on.
         return LoadedRecord(steps + age, StepSource.OPTIMIZER if age else StepSource.UNKNOWN, exact)
     if session.plan.is_plain_ddp:  # It goes on from any method's checkpoint, as DDP does.
         return LoadedRecord(steps, StepSource.RECORD, exact, bytes_sent)
     if '"overlapped_diloco"' in method:
-        stages = stages or [Stage(0, Method.PROCESSES)]
-        return LoadedRecord(steps, StepSource.RECORD, stages, bytes_sent, keeps_local_steps=True)
-    if not stages and '"allreduce"' not in method:
+        regimes = regimes or [Regime(0, Method.PROCESSES)]
+        return LoadedRecord(steps, StepSource.RECORD, regimes, bytes_sent, keeps_local_steps=True)
+    if not regimes and '"allreduce"' not in method:
         session.plan.engine_plan.check_same_method(method)
-    return LoadedRecord(steps, StepSource.RECORD, stages or exact, bytes_sent)
+    return LoadedRecord(steps, StepSource.RECORD, regimes or exact, bytes_sent)

@@ -32,9 +32,9 @@ LANES = "lanes"  # the number of lanes
 PROPERTIES = "properties"  # what a site must still have when it resumes
 EDITS = "edits"  # whether the script was seen to change the weights between steps
 STAMP = "stamp"  # what tells the record's age (_record_age.py)
-STAGES = "stages"  # the stages of method="auto" in one job
+REGIMES = "stages"  # the regimes of method="auto" in one job
 TOKENS = "tokens"  # of one worker since its last outer step, if the script counts them
-OPTIONAL_KEYS = AUTO, EDITS, LANES, ORIGIN, PROPERTIES, STAGES, STAMP
+OPTIONAL_KEYS = AUTO, EDITS, LANES, ORIGIN, PROPERTIES, REGIMES, STAMP
 _Path = tuple[str | int, ...]
 
 # The records that loads have filled in since the last step, by id. A framework that rebuilds the
@@ -147,8 +147,8 @@ class _LoadTarget:
             if f"{_name(path)}.format" in self._stored:
                 record = self._value_at(path)
                 _filled[id(record)] = record
-                if STAGES in record or _name((*path, STAGES)) in self._stored:
-                    self._request_any_stage(path)
+                if REGIMES in record or _name((*path, REGIMES)) in self._stored:
+                    self._request_any_regime(path)
                     continue
             # A partial load keeps what the checkpoint lacks, and the script may count on that.
             if not getattr(self._planner, "allow_partial_load", False) and self._lacks_any(path):
@@ -187,8 +187,8 @@ class _LoadTarget:
         self._repeats = repeats
         return kept
 
-    def _request_any_stage(self, path: _Path) -> None:
-        """Asks for the record as it is stored, since the stage decides its keys and its workers."""
+    def _request_any_regime(self, path: _Path) -> None:
+        """Asks for the record as it is stored, since the regime decides its keys and workers."""
         record = self._value_at(path)
         for key in list(record):
             self._drop((*path, key))
@@ -203,7 +203,7 @@ class _LoadTarget:
             }
             if any(len(inner) > 2 for inner in of_shard.values()):
                 stored = of_shard
-        elif (STAGES,) in stored.values():
+        elif (REGIMES,) in stored.values():
             worker = _node_group.layout_of_job(torch.device("cpu")).node_of_rank[worker]
         own = f"worker {worker}" if f"worker {worker}" in workers else min(workers, default="")
         for name, inner in stored.items():

@@ -3,7 +3,7 @@
 from typing import Any
 
 from starling._base import _nested
-from starling._checkpoints._load_planner import AUTO, KEY, ORIGIN, STAGES
+from starling._checkpoints._load_planner import AUTO, KEY, ORIGIN, REGIMES
 
 _UNSHARDED = "shard 0 of 1"
 _OF_PROCESS = "buffers", "bytes_sent", "steps", "tokens"
@@ -22,7 +22,7 @@ def steps_in(value: object) -> list[int]:
 
 def _is_of_replicas(state: dict[str, Any]) -> bool:
     """Whether it is of a site, or of method="auto" while that is all-reduce."""
-    return ORIGIN in state or (STAGES in state and AUTO not in state)
+    return ORIGIN in state or (REGIMES in state and AUTO not in state)
 
 
 def _site_records(value: object) -> list[dict[str, Any]]:

@@ -36,7 +36,7 @@ EDITS = _load_planner.EDITS
 LANES = _load_planner.LANES
 ORIGIN = _load_planner.ORIGIN
 PROPERTIES = _load_planner.PROPERTIES
-STAGES = _load_planner.STAGES
+REGIMES = _load_planner.REGIMES
 STEP_SOURCE = "step_source"  # only in a record that replaces an outdated one
 Record = dict[str, Any]
 
@@ -104,7 +104,7 @@ def for_method_of(session: Session, record: Record) -> Record:
 
     "auto" also continues across a change between one worker, who runs all-reduce, and several.
     """
-    if not record.get(STAGES) or record.get(AUTO):
+    if not record.get(REGIMES) or record.get(AUTO):
         algorithms = {"allreduce", "overlapped_diloco"} - {session.facts.algorithm}
         is_of_other = len(algorithms) == 1 and f'"{algorithms.pop()}"' in record["method"]
         if is_of_other and session.options.method == "auto":
@@ -272,7 +272,7 @@ def _record_in(in_group: Mapping[str, Any], session: Session) -> Record:
     run[EDITS] = in_group.get(EDITS)
     run[PROPERTIES] = in_group.get(PROPERTIES)
     run[LANES] = in_group.get(LANES)
-    run[STAGES] = in_group.get(STAGES)
+    run[REGIMES] = in_group.get(REGIMES)
     if stamp := _record_age.stamp_of(in_group):
         run["model_checksum"] = stamp.model_checksum
     shard = in_group.get(_shard_key(session), {})

@@ -18,7 +18,7 @@ class Term(enum.Enum):
     AVERAGE_BUFFERS = "average_buffers"
     FIND_UNUSED = "find_unused_parameters"
     API = "whether they use starling.DataParallel or starling.Optimizer"
-    STAGE = "whether they are wrapping a model or making an optimizer's first step"
+    CALL = "whether they are wrapping a model or making an optimizer's first step"
     LANES = "lanes"
     OFFLOAD = "offload"
     SYNC_SECONDS = "train.sync_seconds"

@@ -12,7 +12,7 @@ from starling._ddp._compression_meter import CompressionMeter
 from starling._ddp._quantized import BackwardPass, Codec, QuantizedAllReduce, RankPlacement
 from starling._ddp._transport import Messages, Transport
 from starling._ddp._wait_meter import WaitMeter
-from starling._method.plan._stages import Method, Stage
+from starling._method.plan._regimes import Method, Regime
 
 
 class _Sum(NamedTuple):
@@ -81,10 +81,10 @@ class GradientHook:
         self._sums: list[_Sum] = []  # in flight
         self._side_stream: torch.cuda.Stream | None = None
 
-    def set_stage(self, stage: Stage, placement: RankPlacement, seed: int) -> None:
-        """Sends the coming passes in the stage's bits. `seed` is that of the random rotations."""
-        self._sends_bfloat16 = stage.method is Method.BFLOAT16
-        codec = Codec(stage.bits, stage.compressor) if stage.method is Method.QUANTIZED else None
+    def set_regime(self, regime: Regime, placement: RankPlacement, seed: int) -> None:
+        """Sends the coming passes in the regime's bits. `seed` is that of the random rotations."""
+        self._sends_bfloat16 = regime.method is Method.BFLOAT16
+        codec = Codec(regime.bits, regime.compressor) if regime.method is Method.QUANTIZED else None
         if self._quantized is not None and self._quantized.codec != codec:
             self.stop_quantizing()
         if self._quantized is None and codec is not None:

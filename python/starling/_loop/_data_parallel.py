@@ -23,7 +23,7 @@ from starling._loop._trainings import Trainings
 from starling._method.engine._session import Session
 from starling._method.plan._auto_request import begins_as_ddp
 from starling._method.plan._options import Options, full_name
-from starling._method.plan._stages import ALL_REDUCE
+from starling._method.plan._regimes import ALL_REDUCE
 from starling._method.plan._worker_group import group_of
 from starling._model._hooks import not_compiled, not_compiled_itself
 from starling._model._parameters import Groups, is_sharded

@@ -377,7 +377,7 @@ def start_training(
     session.connect()
     _named_optimizer.check(session, first.all_optimizers())
     training_class = JointTraining if isinstance(optimizer, OptimizerSet) else Training
-    training = training_class(session, first.stages)
+    training = training_class(session, first.regimes)
     if first.starts_from_mean and loaded is None:
         training.start_from_mean()
     training.run(loaded=loaded)

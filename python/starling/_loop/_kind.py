@@ -10,7 +10,7 @@ import torch
 from starling._ddp._replicas import Replicas
 from starling._loop._by_worker import ByWorker
 from starling._loop._first_step import StepCounter
-from starling._loop._stages import Stages
+from starling._loop._regimes import Regimes
 from starling._loop._stop import Stop
 from starling._loop._training import Training
 from starling._method._step_clock import StepClock
@@ -47,7 +47,7 @@ class Owner(Protocol):
     clock: StepClock
     is_open: bool
 
-    def share(self, training: "TrainingKind", stages: Stages) -> None: ...
+    def share(self, training: "TrainingKind", regimes: Regimes) -> None: ...
     def change_to_engine(self, options: Options) -> None: ...
 
 

@@ -9,8 +9,8 @@ import torch.distributed as dist
 from torch.nn.parallel import DistributedDataParallel
 
 from starling._auto._probe import Probe, ProbeResult
+from starling._auto._regime_report import RegimeReport
 from starling._auto._report import print_message
-from starling._auto._stage_report import StageReport
 from starling._base import _torch_internals
 from starling._base._errors import ConfigError
 from starling._base.gpu import _device, _kernel_checks
@@ -23,7 +23,7 @@ from starling._ddp._hsdp_adapter import HsdpAdapter, replicated_units
 from starling._ddp._quantized import RankPlacement, needs_exact_gradients, peers_of
 from starling._ddp._transport import GroupTransport, library_of
 from starling._loop._tuner import AllReduceTuner, AutoJob
-from starling._method.plan._stages import WIDTHS, Method, Stage
+from starling._method.plan._regimes import WIDTHS, Method, Regime
 from starling._model import _cuda_graphs
 from starling._model._hooks import not_compiled
 from starling._model._script_time import script_clock
@@ -88,7 +88,7 @@ class _Link(NamedTuple):
 
     hosts: HostGroup
     node_of_replica: list[int]
-    report: StageReport
+    report: RegimeReport
     tuner: AllReduceTuner
 
 
@@ -109,9 +109,9 @@ class HookedModel:
         self._passes = 0
         self._placements: dict[dist.ProcessGroup, RankPlacement] = {}
         self._link: _Link | None = None
-        self.current = Stage(0, Method.EXACT)
+        self.current = Regime(0, Method.EXACT)
         if isinstance(bits, int):
-            self.current = Stage(0, Method.QUANTIZED, bits=bits)
+            self.current = Regime(0, Method.QUANTIZED, bits=bits)
         if isinstance(model, DistributedDataParallel):
             self._device = _device.of(model)
             self._group = model.process_group
@@ -158,7 +158,7 @@ class HookedModel:
         views = hosts.gather_objects(self._placements[self._group].node_of_rank)
         nodes = views[self._replicas[0][0]]  # All shards take the first one's.
         is_on_one_machine = len(set(nodes)) == 1
-        report = StageReport(len(nodes), None, self.is_first, is_on_one_machine)
+        report = RegimeReport(len(nodes), None, self.is_first, is_on_one_machine)
         if not is_on_one_machine:
             if problem := max(
                 hosts.gather_objects(_kernel_checks.problem_of(self._device)).values()
@@ -168,10 +168,10 @@ class HookedModel:
         tuner = AllReduceTuner(len(nodes), self._device, report, not is_on_one_machine)
         return _Link(hosts, nodes, report, tuner)
 
-    def _begin(self, stage: Stage) -> None:
-        self.current = stage
+    def _begin(self, regime: Regime) -> None:
+        self.current = regime
         for hook, group in self._hooks.items():
-            hook.set_stage(stage, self._placements[group], self._seed % 2**64)
+            hook.set_regime(regime, self._placements[group], self._seed % 2**64)
         if self._link is not None:
             self._link.tuner.watch([*self._hooks])
 
@@ -181,12 +181,12 @@ class HookedModel:
         if _cuda_graphs.is_capturing(self._device):
             self._stay_exact()
         if not self._may_quantize and self.current.method is Method.QUANTIZED:
-            self._begin(Stage(self._passes, Method.EXACT))
+            self._begin(Regime(self._passes, Method.EXACT))
         if self._link is not None and self._link.tuner.is_measuring and self._passes > 0:
             with script_clock.stopped():
-                stage = self._link.tuner.end_step(self, self._passes)
-            if stage is not None:
-                self._begin(stage)
+                regime = self._link.tuner.end_step(self, self._passes)
+            if regime is not None:
+                self._begin(regime)
         self._passes += 1
         model = self._model()
         if isinstance(model, DistributedDataParallel) and _torch_internals.is_in_join(model):
@@ -209,7 +209,7 @@ class HookedModel:
         if self._link is not None:
             self._link.tuner.watch([])
             self._link = None
-        self._begin(Stage(self._passes, Method.EXACT))
+        self._begin(Regime(self._passes, Method.EXACT))
         if self.is_first:
             print_message([_IN_GRAPH])
 

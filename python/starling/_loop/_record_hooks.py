@@ -13,8 +13,8 @@ from starling._checkpoints import _all_reduce_state, _load_planner, _saved_state
 from starling._checkpoints._all_reduce_state import LoadedRecord
 from starling._checkpoints._saved_state import KEY
 from starling._loop import _obstacles
-from starling._loop._stages import Stages
-from starling._method.plan._stages import Stage
+from starling._loop._regimes import Regimes
+from starling._method.plan._regimes import Regime
 from starling._model import _optimizer_patch
 from starling._model._parameters import checksum
 
@@ -28,7 +28,7 @@ class _Training(Protocol):
     @property
     def bytes_sent(self) -> int: ...
     @property
-    def saved_stages(self) -> list[Stage]: ...
+    def saved_regimes(self) -> list[Regime]: ...
     def after_load(self, loaded: LoadedRecord) -> None: ...
 
 
@@ -41,11 +41,11 @@ class RecordHooks:
     """Adds the record to what an optimizer saves, and reports the one that it loads."""
 
     def __init__(
-        self, optimizer: torch.optim.Optimizer, training: _Training, stages: Stages
+        self, optimizer: torch.optim.Optimizer, training: _Training, regimes: Regimes
     ) -> None:
         self.loaded_state: dict[str, Any] | None = None  # of local steps, until those resume
         self._training = training
-        self._stages = stages
+        self._regimes = regimes
         self._loading: dict[str, Any] | None = None
         self._is_fresh = False  # torch.distributed.checkpoint has filled in the record.
         self._last_record_id = 0
@@ -66,7 +66,7 @@ class RecordHooks:
     @property
     def _holds_weights(self) -> bool:
         """starling.Optimizer's state does, as under the other methods."""
-        return not self._stages.base.options.is_module
+        return not self._regimes.base.options.is_module
 
     def _after_save(
         self, optimizer: torch.optim.Optimizer, state: dict[str, Any]
@@ -74,19 +74,19 @@ class RecordHooks:
         if _optimizer_patch.is_plain() or self._training.was_captured:
             return state
         is_flattened, _ = _torch_internals.state_dict_options()
-        # A load would merge two stages' records, and flattening repeats a copy for each parameter.
+        # A load would merge two regimes' records, and flattening repeats a copy for each parameter.
         if _torch_internals.is_loading_optimizer() or (
             is_flattened and _torch_internals.copies_state_dict()
         ):
             return state
-        base = self._stages.base
+        base = self._regimes.base
         base.before_save()
         _all_reduce_state.prepare_distributed_loads(base)
         source = self.loaded_state
         if source is None:
             training = self._training
             record = _all_reduce_state.record_of(
-                state["state"], training.steps_made, training.saved_stages, training.bytes_sent
+                state["state"], training.steps_made, training.saved_regimes, training.bytes_sent
             )
             if self._holds_weights:
                 groups = _obstacles.plannable(base.model, optimizer.param_groups)
@@ -101,7 +101,7 @@ class RecordHooks:
         in_group = _saved_state.in_first_group(state)
         if _torch_internals.broadcasts_optimizer():
             content = [on_host(in_group)]
-            with _device.current(self._stages.base.parameters.device):
+            with _device.current(self._regimes.base.parameters.device):
                 dist.broadcast_object_list(content)
             (in_group,) = content
         record_id = self._last_record_id if in_group is None else id(in_group)
@@ -116,7 +116,7 @@ class RecordHooks:
         self._loading = None
         if state is None:
             return
-        base = self._stages.base
+        base = self._regimes.base
         base.check_usable()
         loaded = _all_reduce_state.read(state, optimizer.state, base, self._is_fresh)
         if self._holds_weights and loaded.is_current:
@@ -127,7 +127,7 @@ class RecordHooks:
         self._training.after_load(loaded)
 
     def _checksums(self) -> list[float]:
-        return [*map(checksum, self._stages.base.model.parameters())]
+        return [*map(checksum, self._regimes.base.model.parameters())]
 
     @property
     def has_local_steps_loaded(self) -> bool:

@@ -1,7 +1,7 @@
 """Training in which DDP or FSDP2 averages the gradients through the hook, and no engine runs.
 
 The script's optimizers step by themselves. This watches them, in order to count the steps, to
-compare the weights now and then, and under method="auto" to choose the next stage.
+compare the weights now and then, and under method="auto" to choose the next regime.
 """
 
 import contextlib
@@ -31,12 +31,12 @@ from starling._loop._by_worker import ByWorker
 from starling._loop._engine_trainings import start_training
 from starling._loop._kind import Block, LoopRequest, Owner
 from starling._loop._record_hooks import RecordHooks
-from starling._loop._stages import Stages
+from starling._loop._regimes import Regimes
 from starling._method._buffers import BufferSync
 from starling._method._state_transfer import check_share
 from starling._method.engine._kept_average import restore_buffers
+from starling._method.plan._regimes import Method, Regime
 from starling._method.plan._run_length import known_steps
-from starling._method.plan._stages import Method, Stage
 from starling._model import _cuda_graphs, _hooks, _optimizer_patch, _optimizer_state
 from starling._model._script_time import script_clock
 from starling._model._wrapper_optimizers import inner_optimizers, parameters_of
@@ -65,10 +65,10 @@ class _Watched:
 
 
 class SynchronousTraining:
-    """The TrainingKind of the wrappers in `stages`. It keeps their owners alive, as they do it."""
+    """The TrainingKind of the wrappers in `regimes`. It keeps their owners alive, as they do it."""
 
-    def __init__(self, stages: Stages, owner: Owner) -> None:
-        self.stages = stages
+    def __init__(self, regimes: Regimes, owner: Owner) -> None:
+        self.regimes = regimes
         self._owners = [owner]
         self.was_captured = False  # by a CUDA graph, whose replays are steps that nobody counts
         self.steps_made = 0
@@ -98,7 +98,7 @@ class SynchronousTraining:
     @property
     def step(self) -> int:
         is_uncounted = self.was_captured or not (self.updates or self._has_loop)
-        if self.stages.base.plan.is_plain_ddp and is_uncounted:
+        if self.regimes.base.plan.is_plain_ddp and is_uncounted:
             if self.was_captured or self.step_source is StepSource.UNKNOWN:
                 # Such checkpoints have no record, but most optimizers count their updates.
                 counts = [_optimizer_state.update_count(one.state) for one in self._watched]
@@ -111,7 +111,7 @@ class SynchronousTraining:
 
     @property
     def bytes_sent(self) -> int:
-        return self._earlier_bytes + sum(hook.bytes_sent for hook in self.stages.hooks)
+        return self._earlier_bytes + sum(hook.bytes_sent for hook in self.regimes.hooks)
 
     def take(self, owner: Owner, optimizer: torch.optim.Optimizer) -> None:
         if optimizer in owner.optimizers:
@@ -131,17 +131,17 @@ class SynchronousTraining:
         """Takes over the wrappers of `other`, whose models one optimizer trains with these."""
         optimizers = [*other._watched]
         other._release()
-        self.stages.share(other.stages)
+        self.regimes.share(other.regimes)
         self._owners += other._owners
         for owner in other._owners:
-            owner.share(self, self.stages)
+            owner.share(self, self.regimes)
         self._obstacle = self._obstacle or other._obstacle
         self._set_pass_callbacks()
         for optimizer in optimizers:
             self._watch(optimizer)
 
     def _set_pass_callbacks(self) -> None:
-        for replicas, _ in self.stages.wrappers:
+        for replicas, _ in self.regimes.wrappers:
             replicas.call_before_passes(None if self._is_settled else _hooks.weakly(self._agree))
 
     def stay_synchronous(self, obstacle: str) -> bool:
@@ -152,10 +152,10 @@ class SynchronousTraining:
 
     def _watch(self, optimizer: torch.optim.Optimizer) -> None:
         if optimizer not in self._watched and _torch_internals.takes_hooks(optimizer):
-            self.stages.note_optimizer(optimizer, self.steps_made)
+            self.regimes.note_optimizer(optimizer, self.steps_made)
             step_hook = optimizer.register_step_post_hook(self._after_step)
             self._watched[optimizer] = _Watched(
-                RecordHooks(optimizer, self, self.stages), step_hook
+                RecordHooks(optimizer, self, self.regimes), step_hook
             )
             _optimizer_patch.set_step_listener(optimizer, self.before_unpatched_step)
 
@@ -179,7 +179,7 @@ class SynchronousTraining:
 
     def _resume_at(self, steps: int, source: StepSource) -> None:
         self.steps_made = steps
-        self.stages.begin_step(steps)
+        self.regimes.begin_step(steps)
         self._resumed_at = steps
         self.step_source = source
         self._steps_since_load = 0
@@ -192,25 +192,25 @@ class SynchronousTraining:
 
     def start_at(self, steps: int) -> None:
         self._resume_at(steps, StepSource.RECORD)
-        self.stages.replay(steps)
+        self.regimes.replay(steps)
 
     def note_new_run(self) -> None:
         self.step_source = StepSource.NEW_RUN
 
     @property
-    def saved_stages(self) -> list[Stage]:
-        return self._loaded.stages if self._loaded else self.stages.entries
+    def saved_regimes(self) -> list[Regime]:
+        return self._loaded.regimes if self._loaded else self.regimes.entries
 
     def _agree(self) -> None:
-        """Compares the processes' steps, and takes the loaded stage if it suits this job."""
+        """Compares the processes' steps, and takes the loaded regime if it suits this job."""
         if self._is_settled:
             return
-        stages = self.stages
-        base = stages.base
-        entries = self.saved_stages
+        regimes = self.regimes
+        base = regimes.base
+        entries = self.saved_regimes
         with base.abort_on_error():
-            stage = list(Method).index(entries[-1].method), entries[-1].bits
-            rows = stages.comm.checked_barrier(Call.FIRST_STEP, self.steps_made, *stage)
+            regime = list(Method).index(entries[-1].method), entries[-1].bits
+            rows = regimes.comm.checked_barrier(Call.FIRST_STEP, self.steps_made, *regime)
             for worker, row in enumerate(rows):
                 if row != rows[0]:
                     raise RunError(
@@ -219,11 +219,11 @@ class SynchronousTraining:
                     )
             is_between_nodes = entries[-1].method not in (Method.EXACT, Method.PROCESSES)
             is_between_nodes &= entries[-1].method.is_all_reduce or not base.parameters.sharded
-            if is_between_nodes and stages.is_on_one_machine and not stages.is_replayed:
+            if is_between_nodes and regimes.is_on_one_machine and not regimes.is_replayed:
                 self._return_to_all_reduce()
-                entries = [Stage(self.steps_made, Method.EXACT)]
-            stages.restore(entries, self.steps_made)
-        if stages.current.method.is_all_reduce:
+                entries = [Regime(self.steps_made, Method.EXACT)]
+            regimes.restore(entries, self.steps_made)
+        if regimes.current.method.is_all_reduce:
             for hooks in self._record_hooks:
                 hooks.forget_load()
         self._loaded = None
@@ -233,7 +233,7 @@ class SynchronousTraining:
     def _return_to_all_reduce(self) -> None:
         if not any(hooks.has_local_steps_loaded for hooks in self._record_hooks):
             return
-        base = self.stages.base
+        base = self.regimes.base
         self.forget_average()
         for optimizer in self._in_common_order():
             _equal_weights.broadcast_state(optimizer, 0, base.parameters.device, None)
@@ -248,7 +248,7 @@ class SynchronousTraining:
     @property
     def is_steady(self) -> bool:
         """Whether the next step needs nothing but DDP."""
-        return self._is_settled and self.stages.stays
+        return self._is_settled and self.regimes.stays
 
     def needs_settling(self, is_training: bool) -> bool:
         return not self.is_steady and (is_training or self._loaded is not None)
@@ -258,21 +258,23 @@ class SynchronousTraining:
             self._change_to_local_steps()
 
     def _is_change_due(self, may_communicate: bool) -> bool:
-        stages = self.stages
+        regimes = self.regimes
         if self._stepping is not None:  # The forward pass is that of a closure.
             return False
-        if not self._is_settled and (may_communicate or self._loaded or stages.may_skip_all_reduce):
+        if not self._is_settled and (
+            may_communicate or self._loaded or regimes.may_skip_all_reduce
+        ):
             self._agree()
-        if stages.may_skip_all_reduce:
-            stages.skip_all_reduce(self.steps_made, self._find_obstacle)
-        return not (stages.current.method.is_all_reduce or self.is_in_join)
+        if regimes.may_skip_all_reduce:
+            regimes.skip_all_reduce(self.steps_made, self._find_obstacle)
+        return not (regimes.current.method.is_all_reduce or self.is_in_join)
 
     def _in_common_order(self) -> list[torch.optim.Optimizer]:
         return self._active.in_common_order(_discovery.current(self._watched), self._parameters())
 
     def _find_obstacle(self) -> str:
         """Returns why local steps would not suit the script in some process, if they would not."""
-        base = self.stages.base
+        base = self.regimes.base
 
         def find() -> str:
             return self._obstacle or _obstacles.find(
@@ -285,20 +287,20 @@ class SynchronousTraining:
         """Resumes the recipe from each optimizer's record, as from a checkpoint of this step."""
         own_weights = {}
         if any(hooks.have_weights_changed() for hooks in self._record_hooks):
-            state = self.stages.base.model.state_dict().items()
+            state = self.regimes.base.model.state_dict().items()
             own_weights = {name: value.to("cpu", copy=True) for name, value in state}
         optimizers = [*self._watched]
         records = self._hand_over()
-        self.stages.connect_workers()
+        self.regimes.connect_workers()
         for owner in self._owners:
-            owner.change_to_engine(self.stages.options_of_recipe(owner.options))
+            owner.change_to_engine(self.regimes.options_of_recipe(owner.options))
         for optimizer in optimizers:
             for owner in _discovery.owners_of(optimizer):
                 owner.current.take(owner, optimizer)
         for optimizer, record in records.items():
             start_training(optimizer, loaded=record)
         if own_weights:
-            self.stages.base.model.load_state_dict(own_weights)
+            self.regimes.base.model.load_state_dict(own_weights)
 
     def _hand_over(self) -> dict[torch.optim.Optimizer, dict[str, Any]]:
         """Ends this training, and returns the record from which each optimizer's is to resume."""
@@ -309,13 +311,13 @@ class SynchronousTraining:
             if watched.record_hooks.has_local_steps_loaded
         }
         if not loaded:
-            for replicas, _ in self.stages.wrappers:
+            for replicas, _ in self.regimes.wrappers:
                 replicas.share_buffers()
         records: dict[torch.optim.Optimizer, dict[str, Any]] = {}
         for optimizer in self._in_common_order():
             bytes_sent = 0 if records else self.bytes_sent
             own = _all_reduce_state.record_of(
-                optimizer.state, self.steps_made, self.stages.entries, bytes_sent
+                optimizer.state, self.steps_made, self.regimes.entries, bytes_sent
             )
             records[optimizer] = loaded.get(optimizer, {"param_groups": [{KEY: own}]})
         self._release()
@@ -334,34 +336,36 @@ class SynchronousTraining:
     def remove(self, owner: Owner) -> None:
         if len(self._owners) > 1:
             self._owners.remove(owner)
-            self.stages.remove(cast(Replicas, owner.replicas))
+            self.regimes.remove(cast(Replicas, owner.replicas))
         else:
             for optimizer, watched in self._watched.items():
                 if watched.has_stepped:
                     _discovery.set_retired(optimizer, True)
             self._release()
-            self.stages.close()
+            self.regimes.close()
 
     def set_profiler(self, profiler: Profiler | None) -> None:
         self.profiler = profiler
         while self._profile_hooks:
             self._profile_hooks.pop().remove()
         if profiler is not None:
-            for index, parameter in enumerate(self.stages.base.parameters.params):
+            for index, parameter in enumerate(self.regimes.base.parameters.params):
                 note = functools.partial(_note_gradient, profiler, index)
                 self._profile_hooks.append(_hooks.after_gradient(parameter, note))
 
     # Steps.
 
     def _models(self) -> list[torch.nn.Module]:
-        return [replicas.module for replicas, _ in self.stages.wrappers]
+        return [replicas.module for replicas, _ in self.regimes.wrappers]
 
     def _parameters(self) -> list[torch.Tensor]:
-        return [one for replicas, _ in self.stages.wrappers for one in replicas.shared_parameters()]
+        return [
+            one for replicas, _ in self.regimes.wrappers for one in replicas.shared_parameters()
+        ]
 
     @property
     def passes(self) -> int:
-        return sum(hook.passes for hook in self.stages.hooks)
+        return sum(hook.passes for hook in self.regimes.hooks)
 
     def _counts_steps(self, optimizer: torch.optim.Optimizer) -> bool:
         references = self._active.references
@@ -379,7 +383,7 @@ class SynchronousTraining:
         found_inf: torch.Tensor | None,
     ) -> Any:
         assert inner is not None
-        self.stages.base.check_usable()
+        self.regimes.base.check_usable()
         if found_inf is not None and found_inf:  # All processes see the same overflow.
             self._count_step()
             return None
@@ -398,7 +402,7 @@ class SynchronousTraining:
             return
         if self.is_inside_averaged:
             raise RunError("step() was called inside averaged(), where the model is the average")
-        base = self.stages.base
+        base = self.regimes.base
         if base.has_ended or base.comm.has_aborted:
             base.check_usable()
         if self._is_capturing:
@@ -417,28 +421,28 @@ class SynchronousTraining:
         if not self._has_new_mean(optimizer):
             self._check_passes_have_ended()
         self._stepping = optimizer
-        if self.stages.is_measuring:
+        if self.regimes.is_measuring:
             self._before_step = self.passes, _torch_internals.collectives()
             if watched.communicates:
-                self.stages.time_exchange_of_optimizer(has_begun=True)
+                self.regimes.time_exchange_of_optimizer(has_begun=True)
         if self.profiler is not None:
             self.profiler.add(_timeline.BEGIN, _timeline.OPTIMIZER)
 
     @property
     def _is_capturing(self) -> bool:
-        base = self.stages.base
+        base = self.regimes.base
         return base.plan.on_gpu and _cuda_graphs.is_capturing(base.parameters.device)
 
     def _only_allocates(self, optimizer: torch.optim.Optimizer) -> bool:
         return not optimizer.state and _optimizer_state.only_allocates(optimizer, self.passes > 0)
 
     def _has_new_mean(self, optimizer: torch.optim.Optimizer) -> bool:
-        is_in_pass = any(hook.is_in_pass for hook in self.stages.hooks)
+        is_in_pass = any(hook.is_in_pass for hook in self.regimes.hooks)
         return self._watched[optimizer].passes_at_step != self.passes and not is_in_pass
 
     def _check_passes_have_ended(self) -> None:
-        with self.stages.base.abort_on_error():
-            for replicas, _ in self.stages.wrappers:
+        with self.regimes.base.abort_on_error():
+            for replicas, _ in self.regimes.wrappers:
                 replicas.check_pass_has_ended()
 
     @_hooks.not_compiled
@@ -451,7 +455,7 @@ class SynchronousTraining:
         was_averaged = self._has_new_mean(optimizer)
         watched = self._watched[optimizer]
         if watched.communicates:
-            self.stages.time_exchange_of_optimizer(has_begun=False)
+            self.regimes.time_exchange_of_optimizer(has_begun=False)
         if weakref.ref(optimizer) not in self._active.references:
             if watched.has_stepped:
                 self._obstacle = "several optimizers take turns on the same parameters"
@@ -463,25 +467,25 @@ class SynchronousTraining:
         watched.passes_at_step = self.passes
         passes, collectives = self._before_step
         # A closure's forward pass may communicate too.
-        if self.stages.is_measuring and passes == self.passes:
+        if self.regimes.is_measuring and passes == self.passes:
             if collectives != _torch_internals.collectives():
                 watched.communicates = True
                 self._obstacle = f"{type(optimizer).__name__} communicates in its step"
-        if not was_averaged and self.stages.runs_hooks:
+        if not was_averaged and self.regimes.runs_hooks:
             self._check_passes_have_ended()
             self._check_weights(were_averaged=False)
         if self._counts_steps(optimizer):
             self._count_step()
 
     def start_counting(self) -> None:
-        if not self._watched and self.stages.base.plan.asked.is_auto:
+        if not self._watched and self.regimes.base.plan.asked.is_auto:
             raise ConfigError(_discovery.NO_OPTIMIZER)
 
     def begin_loop(self, owner: Owner, total: int) -> None:
         """A new optimizer for the same parameters begins a new run of steps()."""
         self.start_counting()
         self._has_loop = True
-        self.stages.set_run_steps(known_steps(total))
+        self.regimes.set_run_steps(known_steps(total))
         unused = [one for one, watched in self._watched.items() if not watched.has_been_called]
         if self.step_source is not StepSource.RECORD or self._steps_since_load:
             if self._active.has_successor(unused):
@@ -522,39 +526,39 @@ class SynchronousTraining:
         self._is_average = False
         for owner in self._owners:
             owner.clock.end_step(self.steps_made)
-        stages = self.stages
-        stages.begin_step(self.steps_made)
+        regimes = self.regimes
+        regimes.begin_step(self.steps_made)
         if self._steps_since_load >= self._next_check:
             self._next_check = _equal_weights.next_check(self._steps_since_load)
             if are_all_in_step:
                 self._check_weights()
         if not are_all_in_step:
             return
-        if stages.is_replayed:
-            stages.replay(self.steps_made)
+        if regimes.is_replayed:
+            regimes.replay(self.steps_made)
         if self.profiler is not None:  # A profile describes one method.
-            base = stages.base
+            base = regimes.base
             if not self.profiler.end_step(base, self.steps_made, base.comm.checked_barrier):
                 self.set_profiler(None)
-        elif stages.is_measuring:
-            with stages.base.abort_on_error(), script_clock.stopped():
-                stages.measure(self.steps_made, self._find_obstacle)
+        elif regimes.is_measuring:
+            with regimes.base.abort_on_error(), script_clock.stopped():
+                regimes.measure(self.steps_made, self._find_obstacle)
 
     def _check_weights(self, were_averaged: bool = True, reads_all: bool = False) -> None:
-        if not self._are_all_active or self._is_capturing or self.stages.replica_count == 1:
+        if not self._are_all_active or self._is_capturing or self.regimes.replica_count == 1:
             return
         self._agree()
-        for wrapper in self.stages.wrappers:
+        for wrapper in self.regimes.wrappers:
             with wrapper.base.abort_on_error(), script_clock.stopped():
                 parameters = wrapper.replicas.shared_parameters()
                 _equal_weights.check(wrapper.comm, parameters, were_averaged, reads_all)
 
     def skip_step(self) -> None:
         self._agree()
-        base = self.stages.base
+        base = self.regimes.base
         if self._are_all_in_step:
             with base.abort_on_error():
-                self.stages.comm.checked_barrier(Call.SKIP)
+                self.regimes.comm.checked_barrier(Call.SKIP)
         for parameter in self._parameters():
             parameter.grad = None
         self._count_step()
@@ -563,7 +567,7 @@ class SynchronousTraining:
 
     def forget_average(self) -> None:
         """Takes the mean at once, because average() would only compare the weights."""
-        self.stages.base.model_sync().mean([parameter.data for parameter in self._parameters()])
+        self.regimes.base.model_sync().mean([parameter.data for parameter in self._parameters()])
 
     def end_with_average(self) -> None:
         if not self._is_average:
@@ -571,13 +575,13 @@ class SynchronousTraining:
 
     def _equalize_buffers(self, keeps_own: bool) -> list[dict[str, torch.Tensor]]:
         """With `keeps_own`, returns copies of each model's buffers from before their average."""
-        self.stages.base.check_usable()
-        for replicas, _ in self.stages.wrappers:
+        self.regimes.base.check_usable()
+        for replicas, _ in self.regimes.wrappers:
             replicas.share_buffers()
         self._check_weights(reads_all=True)
-        wrappers = self.stages.wrappers if keeps_own else []
+        wrappers = self.regimes.wrappers if keeps_own else []
         own = [on_host(base.parameters.buffers(), copy=True) for _, base in wrappers]
-        for wrapper in self.stages.wrappers:
+        for wrapper in self.regimes.wrappers:
             base = wrapper.base
             if base.parameters.sharded or not base.options.broadcast_buffers:
                 with base.abort_on_error():
@@ -599,7 +603,7 @@ class SynchronousTraining:
         finally:
             self.is_inside_averaged = was_inside
             if not self._is_average:
-                for (_, base), copies in zip(self.stages.wrappers, own, strict=False):
+                for (_, base), copies in zip(self.regimes.wrappers, own, strict=False):
                     restore_buffers(base.parameters, copies)
 
     # Measurements.
@@ -610,9 +614,9 @@ class SynchronousTraining:
     def by_worker(self) -> ByWorker:
         if not self.updates:
             return ByWorker({}, {}, {})
-        norms = [replicas.mean_gradient_norm() for replicas, _ in self.stages.wrappers]
+        norms = [replicas.mean_gradient_norm() for replicas, _ in self.regimes.wrappers]
         norm = None if None in norms else math.hypot(*filter(None, norms))
-        return ByWorker.of_all_reduce(self.stages.base.facts.workers, norm)
+        return ByWorker.of_all_reduce(self.regimes.base.facts.workers, norm)
 
     def gradient_group(self) -> "dist.ProcessGroup | None":
         return dist.group.WORLD
@@ -621,13 +625,13 @@ class SynchronousTraining:
 
     @property
     def is_in_join(self) -> bool:
-        return any(replicas.is_in_join for replicas, _ in self.stages.wrappers)
+        return any(replicas.is_in_join for replicas, _ in self.regimes.wrappers)
 
     @property
     def _are_all_active(self) -> bool:
-        if self.is_in_join and not self.stages.runs_hooks:  # Nobody counts them.
+        if self.is_in_join and not self.regimes.runs_hooks:  # Nobody counts them.
             return False
-        return all(replicas.are_all_active for replicas, _ in self.stages.wrappers)
+        return all(replicas.are_all_active for replicas, _ in self.regimes.wrappers)
 
     @property
     def _are_all_in_step(self) -> bool:
@@ -644,8 +648,8 @@ class SynchronousTraining:
 
     def _after_join(self) -> None:
         """Gives the processes that have finished early the others' step, moments and schedule."""
-        base = self.stages.base
-        comm = self.stages.comm
+        base = self.regimes.base
+        comm = self.regimes.comm
         rows = comm.checked_barrier(Call.JOIN, self.steps_made, self._steps_since_load)
         if any(row != rows[0] for row in rows):
             self.steps_made, self._steps_since_load = max(rows)
@@ -656,4 +660,4 @@ class SynchronousTraining:
                 _equal_weights.broadcast_state(optimizer, source, base.parameters.device, group)
                 _schedulers.broadcast(optimizer.param_groups, source, base.mesh)
         self._earlier_passes = self.passes
-        self.stages.after_join(self.steps_made)
+        self.regimes.after_join(self.steps_made)

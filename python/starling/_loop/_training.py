@@ -21,7 +21,7 @@ from starling._checkpoints._saved_state import StepSource
 from starling._comm._communicator import Call
 from starling._comm._script_collectives import ScriptCollectiveCheck
 from starling._loop import _initial_model
-from starling._loop._stages import Stages
+from starling._loop._regimes import Regimes
 from starling._method import _checks
 from starling._method.engine._averaging import Averager, AverageRequest
 from starling._method.engine._final_average import record_of_average
@@ -81,15 +81,15 @@ class Training:
     """Runs one method, such as DiLoCo, on one optimizer's parameters, from its start to its close.
 
     All processes construct it together, with a connected `session`. `run` then starts the engine.
-    Under method="auto", its checkpoints also hold the `stages` that have led to it.
+    Under method="auto", its checkpoints also hold the `regimes` that have led to it.
     """
 
-    def __init__(self, session: Session, stages: Stages | None = None) -> None:
+    def __init__(self, session: Session, regimes: Regimes | None = None) -> None:
         self.session = session
         self.is_running = False
         self.step_source = StepSource.UNKNOWN
         self.last_turn = 0  # orders the latest steps of all trainings
-        self._stages = stages
+        self._regimes = regimes
         self._is_in_last_iteration = False  # of steps()
         self._last_record_id = 0
         _saved_state.prepare_distributed_saves()
@@ -196,8 +196,8 @@ class Training:
         self.averager.forget_final()
         _resume.load(self.stepper, self._reconciler, torch_state, record, load_torch_state)
         self.step_source = record.get(_saved_state.STEP_SOURCE, StepSource.RECORD)
-        if self._stages is not None:
-            self._stages.note_local_steps(self.stepper.steps)
+        if self._regimes is not None:
+            self._regimes.note_local_steps(self.stepper.steps)
 
     def _state_for_joiners(self) -> StateDictMethods:
         return self._torch_state
@@ -380,7 +380,7 @@ class Training:
         if self._drift_check:
             self._drift_check.after_save()
         final = self.averager.final
-        further = self._stages.record_at(self.stepper.steps) if self._stages else {}
+        further = self._regimes.record_at(self.stepper.steps) if self._regimes else {}
         own_model = final.own_model if final else self.averager.backup
         if own_model is not None and not self.session.facts.workers_are_equal:
             further |= record_of_average(self.session.parameters)

@@ -28,7 +28,7 @@ from starling._loop import (
 from starling._loop._closing_report import RunMetrics, print_report
 from starling._loop._engine_trainings import EngineTrainings
 from starling._loop._kind import LoopRequest, TrainingKind
-from starling._loop._stages import Stages, Wrapper
+from starling._loop._regimes import Regimes, Wrapper
 from starling._loop._step_tokens import StepTokens
 from starling._loop._stop import Stop
 from starling._loop._synchronous import SynchronousTraining
@@ -125,7 +125,7 @@ class Trainings:
         self.optimizers: weakref.WeakSet[torch.optim.Optimizer] = weakref.WeakSet()
         self.engine = EngineTrainings(base, self.optimizers, replicas)
         self.current: TrainingKind = self.engine
-        self.stages: Stages | None = None  # if it has begun with the hook
+        self.regimes: Regimes | None = None  # if it has begun with the hook
         self.may_idle = True
         self.starts_from_mean = True
         self.framework_report = FrameworkReport()
@@ -187,8 +187,8 @@ class Trainings:
 
     def _begin_all_reduce(self) -> None:
         assert self.replicas is not None
-        self.stages = Stages(Wrapper(self.replicas, self.base))
-        self.current = SynchronousTraining(self.stages, self)
+        self.regimes = Regimes(Wrapper(self.replicas, self.base))
+        self.current = SynchronousTraining(self.regimes, self)
         self.base.parameters.lay_out(self.facts.offsets)
         for root in _hooks.roots_of(self.model):
             self._hooks.append(_torch_internals.before_save(root, _hooks.weakly(self._before_save)))
@@ -266,10 +266,10 @@ class Trainings:
             else:
                 _discovery.set_retired(optimizer, True)
 
-    def share(self, training: TrainingKind, stages: Stages) -> None:
+    def share(self, training: TrainingKind, regimes: Regimes) -> None:
         """Joins the all-reduce of another model, which one optimizer trains with this one."""
         self.current = training
-        self.stages = stages
+        self.regimes = regimes
 
     def change_to_engine(self, options: Options) -> None:
         """Ends all-reduce for this model. The trainings that start next have `options`."""
@@ -382,8 +382,8 @@ class Trainings:
 
     def allow_local_steps(self) -> None:
         """Says that the loop saves and evaluates the workers' average."""
-        if self.stages is not None:
-            self.stages.allow_local_steps()
+        if self.regimes is not None:
+            self.regimes.allow_local_steps()
 
     def forbid_idle_steps(self) -> None:
         self.may_idle = False
@@ -429,14 +429,14 @@ class Trainings:
         return RankInWorker(self.base.mesh.rank_in_worker, len(self.base.mesh.worker_ranks))
 
     def measured(self) -> RunMetrics | None:
-        sees_exchanges = self.stages is None or self.stages.sees_exchanges
+        sees_exchanges = self.regimes is None or self.regimes.sees_exchanges
         distance = self.current.distance_to_average()
         return RunMetrics.of(self.clock, self.session, distance, sees_exchanges)
 
     @property
     def has_local_steps(self) -> bool:
-        if self.stages is not None:
-            return not self.stages.current.method.is_all_reduce
+        if self.regimes is not None:
+            return not self.regimes.current.method.is_all_reduce
         return self.facts.every_steps > 1
 
     # The end.
@@ -447,7 +447,7 @@ class Trainings:
             return
         is_last = not any(one.is_open and one.clock.steps for one in _open if one is not self)
         if is_last and not self.session.has_ended and (measured := self.measured()):
-            print_report(measured, self.stages.compression if self.stages else None, self.session)
+            print_report(measured, self.regimes.compression if self.regimes else None, self.session)
 
     def __del__(self) -> None:
         if self.is_open and not sys.is_finalizing():

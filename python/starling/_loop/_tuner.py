@@ -8,12 +8,12 @@ import torch
 from starling import _engine
 from starling._auto._choice import LocalSteps, ModelSize
 from starling._auto._probe import ProbeResult
-from starling._auto._stage_report import StageReport
+from starling._auto._regime_report import RegimeReport
 from starling._base._step_times import StepTimes
 from starling._base.gpu import _kernels, _tile_codec
 from starling._ddp._hook import GradientHook
 from starling._ddp._wait_meter import WaitMeter
-from starling._method.plan._stages import Method, Stage
+from starling._method.plan._regimes import Method, Regime
 
 # After the first choice, only one step in the shorter of these two spans is measured.
 _MS_PER_SAMPLE = 500
@@ -47,7 +47,7 @@ class TunedJob(Protocol):
     """The workers that average their gradients. `gather` and `probe` are collective calls."""
 
     @property
-    def current(self) -> Stage: ...
+    def current(self) -> Regime: ...
 
     def describe(self) -> AutoJob: ...
 
@@ -57,17 +57,17 @@ class TunedJob(Protocol):
     def probe(self) -> ProbeResult: ...
 
 
-def _stage_of(prediction: _engine.MethodPrediction, step: int) -> Stage:
+def _regime_of(prediction: _engine.MethodPrediction, step: int) -> Regime:
     if prediction.bits:
-        return Stage(step, Method.QUANTIZED, bits=prediction.bits, bucket_mb=prediction.bucket_mb)
-    return Stage(step, _METHODS[prediction.method])
+        return Regime(step, Method.QUANTIZED, bits=prediction.bits, bucket_mb=prediction.bucket_mb)
+    return Regime(step, _METHODS[prediction.method])
 
 
 class AllReduceTuner:
     """Measures each of the first steps, and later a sample if it `adapts`."""
 
     def __init__(
-        self, workers: int, device: torch.device, report: StageReport, adapts: bool
+        self, workers: int, device: torch.device, report: RegimeReport, adapts: bool
     ) -> None:
         self.controller = _engine.AutoController(workers)
         self.meter = WaitMeter(device)
@@ -98,8 +98,8 @@ class AllReduceTuner:
 
     def end_step(
         self, job: TunedJob, steps: int, find_obstacle: Callable[[], str] | None = None
-    ) -> Stage | None:
-        """Returns the stage that follows the run's first `steps`, if that is a new one.
+    ) -> Regime | None:
+        """Returns the regime that follows the run's first `steps`, if that is a new one.
 
         All processes call it while `is_measuring`. They call `watch` after a change.
         `find_obstacle` returns why the script could not follow a change to local steps, or "".
@@ -123,7 +123,7 @@ class AllReduceTuner:
             decision = self.controller.decide(waits, described)
             self._report.tell_decision(decision, waits, steps, self._obstacle)
             if decision.changes:
-                return _stage_of(decision.best, steps)
+                return _regime_of(decision.best, steps)
         self._plan_sample(max(one.period_ms for one in times))
         return None
 

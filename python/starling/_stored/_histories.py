@@ -1,4 +1,4 @@
-"""Reads the histories and stages of earlier rules, of methods/slow_link and of quantization."""
+"""Reads the histories and regimes of earlier rules, of methods/slow_link and of quantization."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -7,11 +7,11 @@ from starling._base import _warnings
 
 _KEY = "revision"
 _REVISION = 3
-UNNAMED_COMPRESSOR = "hadamard"  # that of a quantized stage which names none
+UNNAMED_COMPRESSOR = "hadamard"  # that of a quantized regime which names none
 
 
 def with_compressor(width: list[Any]) -> list[Any]:
-    """Completes the bits and the buckets' size of a stage in a checkpoint, if it has those."""
+    """Completes the bits and the buckets' size of a regime in a checkpoint, if it has those."""
     return [*width, UNNAMED_COMPRESSOR] if len(width) == 2 and width[0] else width
 
 

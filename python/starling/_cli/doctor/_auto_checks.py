@@ -8,9 +8,9 @@ import torch
 import torch.distributed as dist
 
 from starling._cli.doctor._loopback import Loopback
+from starling._cli.doctor._regime_check import check_change
 from starling._cli.doctor._report import Log, Report, check_line
 from starling._cli.doctor._site_checks import SiteChecks
-from starling._cli.doctor._stage_check import check_change
 from starling._cli.doctor._verdict import SKIPPED, Verdict
 from starling._comm._nodes import ProcessLocation
 

@@ -9,9 +9,9 @@ import torch.distributed as dist
 from starling._base import _config
 from starling._base._errors import ConfigError
 from starling._comm._worker_mesh import check_distributed
-from starling._method.plan import _stages
+from starling._method.plan import _regimes
 from starling._method.plan._options import Options
-from starling._method.plan._stages import Stage
+from starling._method.plan._regimes import Regime
 from starling._stored import _histories
 
 RECIPE = "methods/slow_link"
@@ -22,8 +22,8 @@ ADAPT_KEY = "adapt"  # in `set`
 BUCKET_MB = "train.bucket_mb"
 
 # Overrides that mean something under all-reduce too. Any other one asks for the recipe.
-_OF_ANY_STAGE = {BUCKET_MB, "mixing.timeout_seconds", "seed", "workers_per_node"}
-_OF_QUANTIZED_STAGE = _OF_ANY_STAGE - {"workers_per_node"} | {_stages.BITS}
+_OF_ANY_REGIME = {BUCKET_MB, "mixing.timeout_seconds", "seed", "workers_per_node"}
+_OF_QUANTIZED_REGIME = _OF_ANY_REGIME - {"workers_per_node"} | {_regimes.BITS}
 
 
 class MethodRequest(NamedTuple):
@@ -39,7 +39,7 @@ class MethodRequest(NamedTuple):
     recorded_choices: object = None  # of a history that is replayed
     adapts: bool = True
     may_begin_exact: bool = False  # Neither `set` nor its history asks for the recipe.
-    recorded_stages: list[Stage] | None = None
+    recorded_regimes: list[Regime] | None = None
 
     @property
     def bucket_mb(self) -> float | None:
@@ -104,12 +104,12 @@ def _resolve_auto(given: _config.Overrides | None) -> MethodRequest:
     is_exact = _pop_flag(overrides, EXACT_AVERAGE_KEY, False)
     adapts = _pop_flag(overrides, ADAPT_KEY, True)
     choices = _pop_choices(overrides)
-    stages = None
-    if _stages.has_stages(choices):
-        stages = _stages.stages_in(cast(list[object], choices))
-        choices = _stages.choices_of_recipe(cast(list[object], choices))
-    tunes_recipe = not _flattened(overrides).keys() <= _OF_ANY_STAGE
-    if stages is not None and tunes_recipe:
+    regimes = None
+    if _regimes.has_regimes(choices):
+        regimes = _regimes.regimes_in(cast(list[object], choices))
+        choices = _regimes.choices_of_recipe(cast(list[object], choices))
+    tunes_recipe = not _flattened(overrides).keys() <= _OF_ANY_REGIME
+    if regimes is not None and tunes_recipe:
         raise ConfigError(
             "this history begins with all-reduce, so set= can name no fields of the recipe"
         )
@@ -121,8 +121,8 @@ def _resolve_auto(given: _config.Overrides | None) -> MethodRequest:
         sets_interval=INTERVAL in _paths(overrides),
         recorded_choices=choices,
         adapts=adapts,
-        may_begin_exact=stages is not None or not (tunes_recipe or choices),
-        recorded_stages=stages,
+        may_begin_exact=regimes is not None or not (tunes_recipe or choices),
+        recorded_regimes=regimes,
     )
 
 
@@ -138,9 +138,9 @@ def resolve(options: Options, workers: int) -> MethodRequest:
         return _resolve_named(given) if is_recipe else MethodRequest(method, given)
     asked = _resolve_auto(options.overrides)
     is_alone = workers == 1 and options.site is None and not begins_as_ddp(options)
-    has_history = asked.recorded_choices is not None or asked.recorded_stages is not None
+    has_history = asked.recorded_choices is not None or asked.recorded_regimes is not None
     if is_alone and asked.may_begin_exact and not has_history:  # The recipe would only add noise.
-        return MethodRequest(_stages.ALL_REDUCE, asked.overrides)
+        return MethodRequest(_regimes.ALL_REDUCE, asked.overrides)
     return asked
 
 
@@ -155,8 +155,8 @@ def allows_hook(options: Options) -> bool:
 def is_quantized_recipe(options: Options) -> bool:
     """Returns whether the method is that recipe, with no field that the hook would ignore."""
     is_mapping = isinstance(options.overrides or {}, Mapping)
-    is_untuned = is_mapping and _flattened(options.overrides).keys() <= _OF_QUANTIZED_STAGE
-    return options.method == _stages.QUANTIZED and is_untuned
+    is_untuned = is_mapping and _flattened(options.overrides).keys() <= _OF_QUANTIZED_REGIME
+    return options.method == _regimes.QUANTIZED and is_untuned
 
 
 def begins_as_ddp(options: Options) -> bool:

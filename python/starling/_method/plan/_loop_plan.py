@@ -179,7 +179,7 @@ class Plan:
                 'method="auto" chooses no interval with process_group=, train.sync_seconds or '
                 f"another algorithm, so mixing.every_steps stays {self.facts.every_steps}"
             )
-        self._check_stages()
+        self._check_regimes()
         if not (self.uses_hook and (self.asked.is_auto or self.is_plain_ddp)):
             _kernel_checks.require_kernels(parameters.device, "this method")
         if len(optimizers_in(optimizer)) > 1:
@@ -254,11 +254,11 @@ class Plan:
                 '"F32"'
             )
 
-    def _check_stages(self) -> None:
+    def _check_regimes(self) -> None:
         options = self._options
         if not self.asked.is_auto or (self.has_inner and _auto_request.begins_as_ddp(options)):
             return
-        if self.asked.recorded_stages is not None:
+        if self.asked.recorded_regimes is not None:
             raise ConfigError(
                 'this history is of method="auto" with its own choice of workers, so it takes '
                 "none of group=, site=, process_group=, lanes= and in_backward="
@@ -423,7 +423,7 @@ class Plan:
             Term.AVERAGE_BUFFERS: bool(options.average_buffers),
             Term.FIND_UNUSED: bool(options.find_unused_parameters),
             Term.API: options.is_module,
-            Term.STAGE: options.gradients_only,
+            Term.CALL: options.gradients_only,
             Term.LANES: None if among_sites else options.lanes,
             Term.OFFLOAD: None if self._sites_place_state_freely else facts.offloads,
             Term.SYNC_SECONDS: facts.sync_seconds,

@@ -45,7 +45,7 @@ _HISTORY = {
 }
 
 
-class _StagedRun(NamedTuple):
+class _ChangingRun(NamedTuple):
     """One process's weights in the course of a run, and what it ends as."""
 
     before_change: torch.Tensor
@@ -66,7 +66,7 @@ def _train_with_ddp(device: torch.device) -> torch.Tensor:
     return weights_of(model)
 
 
-def _train_with_auto(device: torch.device, dtype: torch.dtype, offload: bool) -> _StagedRun:
+def _train_with_auto(device: torch.device, dtype: torch.dtype, offload: bool) -> _ChangingRun:
     settings = {"faults": _histories.marked(_HISTORY), "mixing.timeout_seconds": TIMEOUT_SECONDS}
     model = DataParallel(
         _model(device, dtype), method="auto", set=settings, offload=offload, closing_report=False
@@ -82,7 +82,7 @@ def _train_with_auto(device: torch.device, dtype: torch.dtype, offload: bool) ->
         in_worker = handle.gradient_group()
         workers = dist.get_world_size() // (1 if in_worker is None else in_worker.size())
         final = weights_of(model)
-        return _StagedRun(before_change, final, outer_model, handle.has_local_steps, workers)
+        return _ChangingRun(before_change, final, outer_model, handle.has_local_steps, workers)
 
 
 def _difference_from_host(device: torch.device) -> float:

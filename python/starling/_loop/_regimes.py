@@ -9,10 +9,10 @@ import torch.distributed as dist
 
 from starling._auto._choice import LocalSteps
 from starling._auto._probe import Probe, ProbeResult
-from starling._auto._stage_report import StageReport
+from starling._auto._regime_report import RegimeReport
 from starling._base._errors import ConfigError
 from starling._base.gpu import _kernel_checks, _kernels
-from starling._checkpoints._saved_state import STAGES
+from starling._checkpoints._saved_state import REGIMES
 from starling._comm import _node_group
 from starling._comm._communicator import Call
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
@@ -25,7 +25,7 @@ from starling._loop._tuner import AllReduceTuner, AutoJob
 from starling._method.engine._session import Session
 from starling._method.engine._state_placement import StateSize, has_room_on_gpu
 from starling._method.plan._options import Options
-from starling._method.plan._stages import Method, Stage, to_text
+from starling._method.plan._regimes import Method, Regime, to_text
 from starling._model._wrapper_optimizers import ranks_of_zero
 
 _LONGEST_ALL_REDUCE_SECONDS = 20.0  # On a slower link not even the first steps are exact.
@@ -54,8 +54,8 @@ class Wrapper(NamedTuple):
         return self.replicas.comm or cast(ProcessGroupCommunicator, self.base.comm)
 
 
-class Stages:
-    """The stages so far, and the choice of the next. All processes construct it together.
+class Regimes:
+    """The regimes so far, and the choice of the next. All processes construct it together.
 
     The wrappers whose models one optimizer trains share it, as they must change together.
     """
@@ -70,16 +70,16 @@ class Stages:
         self._keeps_mesh = base.options.keeps_mesh
         self._shards = len(base.mesh.worker_ranks) if self._is_sharded else 1
         self._compression: dict[CompressionMeter, None] = {}  # of all hooks so far, in order
-        self.entries = [Stage(0, Method.EXACT)]
+        self.entries = [Regime(0, Method.EXACT)]
         self.stays = True  # with all-reduce in the next step
         self._device = base.parameters.device
         self._layout = _node_group.NodeLayout.of(base.mesh.machines)
-        self._recorded = asked.recorded_stages
+        self._recorded = asked.recorded_regimes
         if not asked.is_auto:
             bits = base.facts.compressor_bits
             narrows = base.facts.precision == "BF16"
             unquantized = Method.BFLOAT16 if narrows else Method.EXACT
-            self._recorded = [Stage(0, Method.QUANTIZED if bits else unquantized, bits=bits)]
+            self._recorded = [Regime(0, Method.QUANTIZED if bits else unquantized, bits=bits)]
         self.is_replayed = self._recorded is not None
         self._allows_local_steps = base.options.local_steps
         self._run_steps = 0
@@ -89,7 +89,7 @@ class Stages:
         self._host_comm: ProcessGroupCommunicator | None = None
         workers = base.mesh.workers
         is_local = self.is_on_one_machine
-        self._report = StageReport(workers, str(asked.method), base.mesh.is_first, is_local)
+        self._report = RegimeReport(workers, str(asked.method), base.mesh.is_first, is_local)
         adapts = asked.adapts and not is_local
         self._tuner = AllReduceTuner(workers, self._device, self._report, adapts)
         self._connect_job(wrapper)
@@ -102,7 +102,7 @@ class Stages:
         self.restore(self.entries, step=0)
 
     @property
-    def current(self) -> Stage:
+    def current(self) -> Regime:
         return self.entries[-1]
 
     @property
@@ -218,7 +218,7 @@ class Stages:
             replicas.use_hook(comm, base)
             replicas.connect(among or dist.group.WORLD, self._tuned_options(wrapper))
 
-    def share(self, other: "Stages") -> None:
+    def share(self, other: "Regimes") -> None:
         """Takes over the wrappers of `other`."""
         if (self._is_sharded, self._keeps_mesh) != (other._is_sharded, other._keeps_mesh):
             raise ConfigError("an optimizer trains modules that are not sharded alike")
@@ -235,13 +235,13 @@ class Stages:
 
     def _set_hooks(self) -> None:
         self.hooks = [hook for wrapper in self.wrappers for hook in wrapper.replicas.hooks]
-        stage = self.current
-        if stage.method is Method.QUANTIZED and not self._may_quantize:
-            stage = Stage(stage.at_step, Method.EXACT)
+        regime = self.current
+        if regime.method is Method.QUANTIZED and not self._may_quantize:
+            regime = Regime(regime.at_step, Method.EXACT)
         for replicas, base in self.wrappers:
             for hook in replicas.hooks:
                 self._compression[hook.compression] = None
-                hook.set_stage(stage, self._placement_of(hook, base), self.base.facts.seed)
+                hook.set_regime(regime, self._placement_of(hook, base), self.base.facts.seed)
         self._advise_on_zero()
         self._restart_tuner()
 
@@ -258,14 +258,14 @@ class Stages:
         for hook in self.hooks:
             hook.begin_step(step)
 
-    def restore(self, entries: list[Stage], step: int) -> None:
-        """Takes a checkpoint's stages, or those of the history up to `step`."""
+    def restore(self, entries: list[Regime], step: int) -> None:
+        """Takes a checkpoint's regimes, or those of the history up to `step`."""
         if self._recorded and entries[-1].method is not Method.PROCESSES:
             entries = [one for one in self._recorded if one.at_step <= step] or entries
         if entries[-1].method is Method.QUANTIZED and not self.is_replayed:
             entries = self._with_allowed_codec(entries, step)
-        stages = [*entries, *(self._recorded or ())]
-        if self._keeps_mesh and not all(one.method.is_all_reduce for one in stages):
+        regimes = [*entries, *(self._recorded or ())]
+        if self._keeps_mesh and not all(one.method.is_all_reduce for one in regimes):
             raise ConfigError(f"this checkpoint or history is of local steps, but {_SHARDED}")
         has_other_buckets = entries[-1].bucket_mb != self.current.bucket_mb
         self.entries = list(entries)
@@ -275,22 +275,22 @@ class Stages:
         self.stays = self.current.method.is_all_reduce and not self._is_link_very_slow
         self._set_hooks()
 
-    def _with_allowed_codec(self, entries: list[Stage], step: int) -> list[Stage]:
-        """Ends a quantized stage at `step`, if auto would not choose its compressor."""
+    def _with_allowed_codec(self, entries: list[Regime], step: int) -> list[Regime]:
+        """Ends a quantized regime at `step`, if auto would not choose its compressor."""
         last = entries[-1]
         if not self._may_quantize:
-            following = Stage(step, Method.EXACT)
+            following = Regime(step, Method.EXACT)
         elif last.compressor != _kernels.COMPRESSOR:
             following = last._replace(at_step=step, compressor=_kernels.COMPRESSOR)
         else:
             return entries
         return [*(one for one in entries if one.at_step < step), following]
 
-    def _begin(self, stage: Stage) -> None:
-        if stage.method is Method.NODES:
-            stage = stage._replace(offloads=self._must_offload())
-        earlier = [one for one in self.entries if one.at_step < stage.at_step]
-        self.restore([*earlier, stage], stage.at_step)
+    def _begin(self, regime: Regime) -> None:
+        if regime.method is Method.NODES:
+            regime = regime._replace(offloads=self._must_offload())
+        earlier = [one for one in self.entries if one.at_step < regime.at_step]
+        self.restore([*earlier, regime], regime.at_step)
 
     def note_optimizer(self, optimizer: torch.optim.Optimizer, step: int) -> None:
         ranks = set(ranks_of_zero(optimizer))
@@ -318,7 +318,7 @@ class Stages:
         return self._is_link_very_slow and self.current.method.is_all_reduce
 
     def skip_all_reduce(self, step: int, find_obstacle: Callable[[], str]) -> None:
-        """Spares a very slow link the first stage. It is a collective call."""
+        """Spares a very slow link the first regime. It is a collective call."""
         self._is_link_very_slow = False
         self.stays = True
         if not self._keeps_mesh and self._takes_too_long(_FIRST_BITS):
@@ -326,11 +326,11 @@ class Stages:
                 self._report.tell_obstacle(obstacle)
             elif self._allows_local_steps:
                 self._report.tell_slow_link(_LONGEST_ALL_REDUCE_SECONDS)
-                self._begin(Stage(step, Method.NODES))
+                self._begin(Regime(step, Method.NODES))
                 return
         if self.runs_hooks and self._may_quantize and self.current.method is not Method.QUANTIZED:
             self._report.tell_quantized_start(_FIRST_BITS, _LONGEST_ALL_REDUCE_SECONDS)
-            self._begin(Stage(step, Method.QUANTIZED, bits=_FIRST_BITS))
+            self._begin(Regime(step, Method.QUANTIZED, bits=_FIRST_BITS))
 
     def replay(self, steps: int) -> None:
         if self._recorded and any(
@@ -343,13 +343,13 @@ class Stages:
         self._restart_tuner()
         self.replay(steps)
         if self._tuner.controller.has_postponed_local_steps and self.current.method.is_all_reduce:
-            self._begin(Stage(steps, Method.NODES))
+            self._begin(Regime(steps, Method.NODES))
 
     def measure(self, steps: int, find_obstacle: Callable[[], str]) -> None:
         """Follows a step that all processes have made, after which the run has made `steps`."""
-        stage = self._tuner.end_step(self, steps, None if self._keeps_mesh else find_obstacle)
-        if stage is not None:
-            self._begin(stage)
+        regime = self._tuner.end_step(self, steps, None if self._keeps_mesh else find_obstacle)
+        if regime is not None:
+            self._begin(regime)
 
     def _comm_of_hosts(self) -> ProcessGroupCommunicator:
         """Returns a communicator among all processes that holds up no GPU."""
@@ -455,18 +455,18 @@ class Stages:
         """Moves the change to `step`, if the run has gone back to before it."""
         if step < self.current.at_step:
             earlier = [one for one in self.entries if one.at_step < step]
-            self.entries = [*earlier, Stage(step, self.current.method, self.current.offloads)]
+            self.entries = [*earlier, Regime(step, self.current.method, self.current.offloads)]
 
     def record_at(self, step: int) -> dict[str, str]:
-        """Returns what a training of the recipe saves of the stages."""
+        """Returns what a training of the recipe saves of the regimes."""
         if self.current.method is Method.PROCESSES:
             return {}
         self.note_local_steps(step)
-        return {STAGES: to_text(self.entries)}
+        return {REGIMES: to_text(self.entries)}
 
     def history(self, of_recipe: list[dict[str, object]] | None) -> list[dict[str, object]]:
-        """Puts the stages before the recipe's choices, if it has begun to make any."""
-        choices = [stage.as_choice() for stage in self.entries if stage.method.is_all_reduce]
+        """Puts the regimes before the recipe's choices, if it has begun to make any."""
+        choices = [regime.as_choice() for regime in self.entries if regime.method.is_all_reduce]
         if self.current.method.is_all_reduce:
             return choices
         steps = self.base.facts.every_steps

@@ -4,7 +4,7 @@ import json
 
 from starling import _engine
 from starling._auto._report import EXTRAPOLATION, PrintedGoodput, describe_range, print_message
-from starling._method.plan._stages import ALL_REDUCE, BITS, QUANTIZED
+from starling._method.plan._regimes import ALL_REDUCE, BITS, QUANTIZED
 
 _LONG_WAIT = 0.25  # as a share of the step
 _TO_STAY_EXACT = f'method="{ALL_REDUCE}" to stay exact'
@@ -24,7 +24,7 @@ def _sooner(before: _engine.MethodPrediction, after: _engine.MethodPrediction) -
     return f"should reach a loss {1 - before.speedup / after.speedup:.0%} sooner"
 
 
-class StageReport:
+class RegimeReport:
     """Prints in the job's first process. A hook without the wrapper has no `recipe`."""
 
     def __init__(

@@ -1,4 +1,4 @@
-"""The stages through which method="auto" passes in one job, and their stored forms."""
+"""The regimes through which method="auto" passes in one job, and their stored forms."""
 
 import enum
 import json
@@ -18,7 +18,7 @@ WIDTHS = 8, 4, 3, 2, 1
 
 
 class Method(enum.Enum):
-    """How the processes train in a stage."""
+    """How the processes train in a regime."""
 
     EXACT = "exact"
     BFLOAT16 = "bfloat16"  # all-reduce in that type
@@ -31,7 +31,7 @@ class Method(enum.Enum):
         return self in (Method.EXACT, Method.BFLOAT16, Method.QUANTIZED)
 
 
-class Stage(NamedTuple):
+class Regime(NamedTuple):
     """A method that holds from `at_step` on."""
 
     at_step: int
@@ -42,7 +42,7 @@ class Stage(NamedTuple):
     compressor: str = COMPRESSOR
 
     def as_choice(self) -> dict[str, object]:
-        """Returns the entry of a history for a stage of all-reduce."""
+        """Returns the entry of a history for a regime of all-reduce."""
         choice = {"at_step": self.at_step, "every_steps": 1, "delay": 0, "trained_steps": []}
         if self.method is Method.QUANTIZED:
             width = {"compressor": self.compressor, "bits": self.bits, "bucket_mb": self.bucket_mb}
@@ -51,7 +51,7 @@ class Stage(NamedTuple):
         return {**choice, "recipe": ALL_REDUCE, **precision}
 
     def with_choices(self, of_recipe: list[dict[str, object]]) -> list[dict[str, object]]:
-        """Returns the entries for the stage NODES, whose recipe counts its choices from step 0."""
+        """Returns the entries for the regime NODES, whose recipe counts its choices from step 0."""
         marks = {"group": "node", "offload": True} if self.offloads else {"group": "node"}
         first, *others = ({**choice, **marks} for choice in of_recipe)
         return [{**first, "at_step": self.at_step}, *others]
@@ -61,68 +61,68 @@ def _is_of_all_reduce(choice: object) -> bool:
     return isinstance(choice, Mapping) and choice.get("recipe") in (ALL_REDUCE, QUANTIZED)
 
 
-def has_stages(choices: object) -> bool:
+def has_regimes(choices: object) -> bool:
     if not (isinstance(choices, list | tuple) and choices and isinstance(choices[0], Mapping)):
         return False
     return _is_of_all_reduce(choices[0]) or "group" in choices[0]
 
 
 def choices_of_recipe(choices: Sequence[Any]) -> list[Any] | None:
-    """Undoes `Stage.with_choices`."""
+    """Undoes `Regime.with_choices`."""
     found = [choice for choice in choices if not _is_of_all_reduce(choice)]
     if found and isinstance(found[0], Mapping):
         found[0] = {**found[0], "at_step": 0}
     return found or None
 
 
-def _is_sound(stage: Stage) -> bool:
-    if stage.method is not Method.QUANTIZED:
+def _is_sound(regime: Regime) -> bool:
+    if regime.method is not Method.QUANTIZED:
         return True
-    has_size = type(stage.bucket_mb) in (int, float) and 0 <= stage.bucket_mb < math.inf
-    is_known = stage.compressor in _blockwise.NAMES
-    return has_size and is_known and type(stage.bits) is int and stage.bits in WIDTHS
+    has_size = type(regime.bucket_mb) in (int, float) and 0 <= regime.bucket_mb < math.inf
+    is_known = regime.compressor in _blockwise.NAMES
+    return has_size and is_known and type(regime.bits) is int and regime.bits in WIDTHS
 
 
-def _all_reduce_stage(choice: Mapping[str, Any]) -> Stage:
+def _all_reduce_regime(choice: Mapping[str, Any]) -> Regime:
     step = choice["at_step"]
     if choice["recipe"] == QUANTIZED:
         width = choice.get("bits", 0), choice.get("bucket_mb", 0)
         compressor = choice.get("compressor", _histories.UNNAMED_COMPRESSOR)
-        return Stage(step, Method.QUANTIZED, False, *width, compressor)
-    return Stage(step, Method.BFLOAT16 if "precision" in choice else Method.EXACT)
+        return Regime(step, Method.QUANTIZED, False, *width, compressor)
+    return Regime(step, Method.BFLOAT16 if "precision" in choice else Method.EXACT)
 
 
-def stages_in(choices: Sequence[Any]) -> list[Stage]:
-    stages: list[Stage] = []
+def regimes_in(choices: Sequence[Any]) -> list[Regime]:
+    regimes: list[Regime] = []
     for choice in choices:
         step = choice.get("at_step") if isinstance(choice, Mapping) else None
-        if type(step) is not int or step < (stages[-1].at_step + 1 if stages else 0):
+        if type(step) is not int or step < (regimes[-1].at_step + 1 if regimes else 0):
             raise ConfigError(f'the choices of method="auto" are damaged: {choice}')
-        is_in_recipe = bool(stages) and stages[-1].method is Method.NODES
+        is_in_recipe = bool(regimes) and regimes[-1].method is Method.NODES
         if not _is_of_all_reduce(choice):
             if not is_in_recipe:
-                stages.append(Stage(step, Method.NODES, choice.get("offload") is True))
+                regimes.append(Regime(step, Method.NODES, choice.get("offload") is True))
             continue
-        stages.append(_all_reduce_stage(choice))
-        if is_in_recipe or choice.get("precision", "BF16") != "BF16" or not _is_sound(stages[-1]):
+        regimes.append(_all_reduce_regime(choice))
+        if is_in_recipe or choice.get("precision", "BF16") != "BF16" or not _is_sound(regimes[-1]):
             raise ConfigError(f'the choices of method="auto" are damaged: {choice}')
-    return stages
+    return regimes
 
 
-def to_text(stages: Sequence[Stage]) -> str:
-    """Returns the form that a checkpoint holds: a list whose first entry has the stages."""
-    return json.dumps([[[step, method.value, *rest] for step, method, *rest in stages]])
+def to_text(regimes: Sequence[Regime]) -> str:
+    """Returns the form that a checkpoint holds: a list whose first entry has the regimes."""
+    return json.dumps([[[step, method.value, *rest] for step, method, *rest in regimes]])
 
 
-def from_text(text: str) -> list[Stage]:
+def from_text(text: str) -> list[Regime]:
     try:
         first, *others = json.loads(text)[0]
-        stages = [
-            Stage(int(step), Method(name), bool(offloads), *_histories.with_compressor(width))
+        regimes = [
+            Regime(int(step), Method(name), bool(offloads), *_histories.with_compressor(width))
             for step, name, offloads, *width in (first, *others)
         ]
     except (TypeError, ValueError, LookupError, OverflowError) as error:
         raise ConfigError(f'the state of method="auto" is damaged: {error}') from error
-    if not all(map(_is_sound, stages)):
+    if not all(map(_is_sound, regimes)):
         raise ConfigError(f'the state of method="auto" is damaged: {text}')
-    return stages
+    return regimes
