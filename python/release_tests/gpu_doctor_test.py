@@ -20,9 +20,17 @@ import gpus
 import faulty_gpus
 import torch
 import torch.distributed as dist
+from starling._base.gpu import _kernel_checks
 from starling._base.gpu._tile_codec import TileCodec
 from starling._cli import _gpu_doctor
-from starling._cli.doctor import _auto_checks, _partner, _report, _site_run, _sync_timing
+from starling._cli.doctor import (
+    _auto_checks,
+    _kernel_speed,
+    _partner,
+    _report,
+    _site_run,
+    _sync_timing,
+)
 from starling._cli.doctor._loopback import Loopback
 from starling._loop._outer_state_handle import OuterStateHandle
 from starling._loop._prediction import PlannedJob
@@ -71,6 +79,24 @@ class SoundGpuTest(unittest.TestCase):
             self.assertRegex(ended.pasted, rf"\n{name} +ok ")
         self.assertEqual(ended.pasted, ended.report["summary"] + "\n")
         self.assertLess(len(ended.pasted.splitlines()), 20)
+
+    @on(1)
+    def test_the_kernels_are_timed_beside_torchs(self):
+        gpus.simulate_time()
+        with mock.patch.object(_kernel_speed, "_WIDTH", 64):
+            ended = doctor("--speed")
+        self.assertEqual(ended.code, 0, ended.printed)
+        self.assertNotIn("methods", ended.report)
+        self.assertEqual(len(ended.report["speeds"]), 8)
+        self.assertRegex(ended.pasted, r"\nbfloat16 AccumAdamW, over fused AdamW: \d+\.\d\d\n")
+
+    @on(1)
+    def test_a_kernel_that_differs_from_the_host_is_named_before_any_method(self):
+        with mock.patch.object(_kernel_checks, "problem_of", return_value="one differs"):
+            ended = doctor()
+        self.assertEqual(ended.code, 1)
+        self.assertIn("result: FAILED", ended.pasted)
+        self.assertIn("kernels: one differs", ended.pasted)
 
     @on(4)
     def test_four_gpus_change_to_two_workers(self):

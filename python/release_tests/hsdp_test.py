@@ -365,6 +365,15 @@ class InsideWorkersTest(unittest.TestCase):
         self.assertEqual([one.get("bits") for one in model.history["choice"]], [None, 2])
 
     @on(4)
+    def test_auto_makes_no_local_steps_unasked_where_the_hook_cannot_serve(self):
+        net = inside_nodes()
+        options = {"method": "auto", "find_unused_parameters": True}
+        with self.assertRaisesRegex(starling.ConfigError, "pass their mesh as group="):
+            starling.DataParallel(net, **options)
+        model = starling.DataParallel(net, group=net.head.weight.device_mesh, **options)
+        self.assertTrue(train(model, range(2)).isfinite().all())
+
+    @on(4)
     def test_auto_changes_to_local_steps_and_resumes_them_bitwise(self):
         pretend_waits(100)
         model = starling.DataParallel(inside_nodes(), method="auto", set={"adapt": False})

@@ -1,4 +1,4 @@
-"""Checks every method and the paths of method="auto" on this GPU, or predicts a job."""
+"""Checks every method and the paths of method="auto" on this GPU, times it, or predicts a job."""
 
 import argparse
 import contextlib
@@ -15,8 +15,10 @@ import torch.distributed as dist
 
 from starling import _engine
 from starling._base._errors import Error
+from starling._base.gpu import _kernel_checks
 from starling._cli import _sync_estimate
 from starling._cli.doctor import _auto_checks, _report
+from starling._cli.doctor._kernel_speed import time_kernels
 from starling._cli.doctor._loopback import Loopback
 from starling._cli.doctor._method_checks import check_methods
 from starling._cli.doctor._report import Log, Report
@@ -53,6 +55,7 @@ def _parser() -> argparse.ArgumentParser:
         metavar="CHECK",
         help=f'a check of method="auto" to run, in place of all: {", ".join(_auto_checks.NAMES)}',
     )
+    parser.add_argument("--speed", action="store_true", help="time the kernels beside torch's")
     _sync_estimate.add_flags(parser)
     return parser
 
@@ -60,7 +63,12 @@ def _parser() -> argparse.ArgumentParser:
 def _check(report: Report, options: argparse.Namespace, device: torch.device, log: Log) -> None:
     machine = report["machine"]
     log(f"{machine['processes']} x {machine['gpu']}, torch {machine['torch']}")
-    runs_all = not (options.method or options.check)
+    report["kernels"] = _kernel_checks.problem_of(device)
+    if report["kernels"]:  # Most of what follows would only be refused.
+        return
+    if options.speed:
+        report["speeds"] = time_kernels(device)
+    runs_all = not (options.speed or options.method or options.check)
     if runs_all or options.method:
         check_methods(report, options.method or _method_recipes(), device, log)
     if runs_all or options.check:
@@ -77,6 +85,8 @@ def _predict(report: Report, planned: PlannedJob, device: torch.device, log: Log
 def _has_passed(report: Report) -> bool:
     if "predictions" in report:
         return bool(report["predictions"])
+    if "speeds" in report and not {"methods", "checks"} & report.keys():
+        return True
     results = [*report.get("methods", {}).values(), *report.get("checks", {}).values()]
     statuses = {result["status"] for result in results}
     return "ok" in statuses and statuses <= {"ok", "skipped"}
@@ -96,8 +106,8 @@ def main(arguments: list[str]) -> int:
     predicts = _sync_estimate.is_requested(parser, options)
     if unknown := set(options.method or ()) - set(_method_recipes()):
         parser.error(f"{min(unknown)} is no method recipe, such as methods/diloco")
-    if predicts and options.check:
-        parser.error("a prediction takes the place of the checks, so leave out --check")
+    if predicts and (options.check or options.speed):
+        parser.error("a prediction takes the place of the checks, so leave out --check and --speed")
     device = _device()
     is_rank0 = int(os.environ.get("RANK", 0)) == 0
     report: Report = {"passed": False}
@@ -130,7 +140,7 @@ def main(arguments: list[str]) -> int:
         dist.destroy_process_group()
     if not (predicts and report["passed"]):
         log(f"\n{'Passed' if report['passed'] else 'FAILED'}. {options.out} has the details.")
-    if is_single_process and not predicts:
+    if is_single_process and not (predicts or options.speed):
         log("One process exchanges nothing between GPUs. With several GPUs, run")
         log("  torchrun --nproc_per_node=gpu -m starling doctor --gpu")
     report["summary"] = _report.short_text(report)

@@ -11,7 +11,8 @@ from starling._auto._report import print_message
 from starling._base import _torch_internals
 from starling._base._errors import ConfigError
 from starling._loop import _closing_report, _sharding_advice
-from starling._loop._quantized_hook import Bits, HookedModel, check_bits, why_unsupported
+from starling._loop._hooked_model import Bits, HookedModel
+from starling._loop._quantized_hook import check_bits, why_unsupported
 from starling._model._hooks import not_compiled
 
 # With one of these, all processes run this command. A program's own child processes would not.

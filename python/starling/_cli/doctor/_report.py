@@ -113,6 +113,9 @@ def short_text(report: Report) -> str:
     lines = [FIRST_LINE, f"result: {'passed' if report['passed'] else 'FAILED'}"]
     if "machine" in report:
         lines += _machine_lines(report["machine"])
+    if report.get("kernels"):
+        lines.append(f"kernels: {report['kernels']}")
+    lines += [f"{name}: {ratio:.2f}" for name, ratio in report.get("speeds", {}).items()]
     if report.get("methods"):
         lines += _method_lines(report["methods"])
     lines += [check_line(name, result) for name, result in report.get("checks", {}).items()]

@@ -4,6 +4,7 @@ import torch
 from torch.nn.parallel import DistributedDataParallel
 
 from starling._base import _torch_internals
+from starling._base._errors import ConfigError
 from starling._method.plan import _auto_request
 from starling._method.plan._facts import Facts
 from starling._method.plan._options import Options
@@ -40,3 +41,17 @@ def uses_hook(options: Options, facts: Facts, parameters: Parameters) -> bool:
         if sent_type is not None and [*parameters.sizes_by_type()] != [sent_type]:
             return False
     return _takes_hook(parameters, options, facts.workers)
+
+
+def check_engine_may_train(options: Options, workers: int) -> None:
+    """Refuses a sharded model for which the engine cannot stand in for the hook."""
+    if options.keeps_mesh and workers > 1:
+        raise ConfigError(
+            'under HSDP the method is "auto", plain all-reduce or quantized all-reduce, without '
+            "deterministic=True. For any other, shard the model inside each worker only"
+        )
+    if options.method == "auto" and _auto_request.begins_as_ddp(options):
+        raise ConfigError(
+            "the all-reduce between sharded workers takes neither find_unused_parameters nor "
+            "FSDP2's CPU offloading. To make local steps instead, pass their mesh as group="
+        )

@@ -161,11 +161,8 @@ class Plan:
         self._plan_in_engine()
         self.uses_hook = _hook_choice.uses_hook(options, self.facts, parameters)
         self.is_plain_ddp = self.uses_hook and self.facts.replicated
-        if options.keeps_mesh and not self.uses_hook and mesh.workers > 1:
-            raise ConfigError(
-                'under HSDP the method is "auto", plain all-reduce or quantized all-reduce, '
-                "without deterministic=True. For any other, shard the model inside each worker only"
-            )
+        if options.gradients_only and not self.uses_hook:
+            _hook_choice.check_engine_may_train(options, mesh.workers)
         if self.facts.replicated and parameters.has_half and not self.uses_hook:
             self._send_as_ddp_does()
         if saves_memory and has_inner:
