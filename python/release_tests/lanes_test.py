@@ -221,7 +221,8 @@ class SharesTest(unittest.TestCase):
         for name in [*names.split(), "noloco", "eager_diloco"]:
             models = [nn.Sequential(nn.Linear(5, 512), nn.Linear(512, 3)).double() for _ in "ab"]
             models[1].load_state_dict(models[0].state_dict())
-            shares, sent = self.trained(name, group, models[0])
+            on_engine = {"lanes": 2} if name == "allreduce" else {}  # Otherwise it is one DDP.
+            shares, sent = self.trained(name, group, models[0], **on_engine)
             wanted, of_whole = self.trained(name, group, models[1], lanes="whole")
             assert_same(shares, wanted, 0)
             share = 1 if name == "powersgd" else 0.5

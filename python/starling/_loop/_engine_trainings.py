@@ -257,14 +257,19 @@ class EngineTrainings:
         for training in sorted(self.started, key=lambda one: one.last_turn):
             training.skip_step()
 
+    def join(self, owner: Owner, throws: bool, of_active: bool) -> Block:
+        return self._joining(
+            Join(self._base, lambda: [one.mode for one in self.started], throws, of_active)
+        )
+
     @contextlib.contextmanager
-    def join(self, owner: Owner, throws: bool, of_active: bool) -> Iterator[None]:
+    def _joining(self, join: Join) -> Iterator[None]:
         if self._base.facts.defers_update:  # A process may have no forward pass that does it.
             for pending in self.pending():
                 pending.start()
-        self._join = Join(self._base, lambda: [one.mode for one in self.started], throws, of_active)
+        self._join = join
         try:
-            with self._join.entered():
+            with join.entered():
                 yield
         finally:
             self._join = None

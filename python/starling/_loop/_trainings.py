@@ -27,7 +27,7 @@ from starling._loop import (
 )
 from starling._loop._closing_report import RunMetrics, print_report
 from starling._loop._engine_trainings import EngineTrainings
-from starling._loop._kind import LoopRequest, TrainingKind
+from starling._loop._kind import Block, LoopRequest, TrainingKind
 from starling._loop._regimes import Regimes, Wrapper
 from starling._loop._step_tokens import StepTokens
 from starling._loop._stop import Stop
@@ -361,10 +361,13 @@ class Trainings:
                 training.after_stop()
         return is_due
 
-    @contextlib.contextmanager
-    def join(self, throws: bool, of_active: bool) -> Iterator[None]:
+    def join(self, throws: bool, of_active: bool) -> Block:
         self.search_thoroughly()
-        with self.settled(may_communicate=True).join(self, throws, of_active):
+        return self._joining(self.settled(may_communicate=True).join(self, throws, of_active))
+
+    @contextlib.contextmanager
+    def _joining(self, block: Block) -> Iterator[None]:
+        with block:
             yield
         self.stop.after_join(self.current.updates)
 
