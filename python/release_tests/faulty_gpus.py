@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Any
 
 import torch
+from starling._base.gpu import _kernel_checks
 from torch import Tensor
 from torch.overrides import TorchFunctionMode
 
@@ -13,6 +14,11 @@ _WHOLE_VECTOR = 50_000  # elements; more than any tensor or fragment of the doct
 
 class Defect(TorchFunctionMode):
     """Lets a subclass replace torch's functions and methods by name."""
+
+    def __enter__(self) -> Any:
+        # These defects are of the kind that the kernels' own small cases miss.
+        _kernel_checks.problem_of(torch.device("cuda", torch.cuda.current_device()))
+        return super().__enter__()
 
     def __torch_function__(
         self, func: _Function, types: Any, args: Any = (), kwargs: Any = None
@@ -24,13 +30,21 @@ class Defect(TorchFunctionMode):
 
 
 class ProductsRoundTowardsZero(Defect):
-    """A float32 product is one unit in the last place too small."""
+    """A float32 product or weighted sum is one unit in the last place too small."""
 
     def on_mul(self, multiply: _Function, *arguments: Any, **options: Any) -> Any:
         product = multiply(*arguments, **options)
         if product.is_cuda and product.dtype == torch.float32 and not product.requires_grad:
             product.copy_(product.nextafter(torch.zeros_like(product)))
         return product
+
+    def on_weighted_sums(
+        self, add: _Function, sources: list[Tensor], outs: list[Tensor], weights: list[float]
+    ) -> None:
+        add(sources, outs, weights)
+        for out in outs:
+            if out.is_cuda and out.dtype == torch.float32:
+                out.copy_(out.nextafter(torch.zeros_like(out)))
 
 
 class Bfloat16IsTruncated(Defect):
@@ -47,6 +61,14 @@ class Bfloat16IsTruncated(Defect):
         return result if out is None else self.on_copy_(Tensor.copy_, out, result)
 
     on_add = on_mul
+
+    def on_weighted_sums(
+        self, add: _Function, sources: list[Tensor], outs: list[Tensor], weights: list[float]
+    ) -> None:
+        wide = [out.to(torch.promote_types(out.dtype, torch.float32)) for out in outs]
+        add(sources, wide, weights)
+        for out, total in zip(outs, wide, strict=True):
+            self.on_copy_(Tensor.copy_, out, total)
 
 
 class UploadsAreLost(Defect):
@@ -105,16 +127,19 @@ class WaitsMissCopiesBehindAKernel(Defect):
 
 
 class SumsAreOneUnitOff(Defect):
-    """torch.add's float32 result is one unit in the last place too small."""
+    """A float32 sum is one unit in the last place too small."""
 
     on_add = ProductsRoundTowardsZero.on_mul
+    on_weighted_sums = ProductsRoundTowardsZero.on_weighted_sums
 
 
 class Float64SumsAreTooLarge(Defect):
-    """torch.add's float64 result is a thousandth too large."""
+    """A float64 weighted sum is a thousandth too large."""
 
-    def on_add(self, add: _Function, *arguments: Any, **options: Any) -> Any:
-        total = add(*arguments, **options)
-        if total.is_cuda and total.dtype == torch.float64 and not total.requires_grad:
-            total.mul_(1.001)
-        return total
+    def on_weighted_sums(
+        self, add: _Function, sources: list[Tensor], outs: list[Tensor], weights: list[float]
+    ) -> None:
+        add(sources, outs, weights)
+        for out in outs:
+            if out.is_cuda and out.dtype == torch.float64:
+                out.mul_(1.001)

@@ -18,7 +18,7 @@ import forked_job
 import starling
 import torch
 import torch.distributed as dist
-from apis import APIS, Centred, adamw, optimizer_class_for, told, wrap
+from apis import APIS, Centred, adamw, optimizer_class_for, told, with_unused, wrap
 from starling import _engine
 from starling._base.gpu import _device
 from starling._cli.doctor._method_checks import shortened
@@ -121,7 +121,8 @@ class HabitsTest(unittest.TestCase):
         def result(api, method):
             model = Centred()
             model.rare = torch.nn.Parameter(torch.ones(2, dtype=torch.float64, device="cuda"))
-            loop, scaler = wrap(api, model, adamw(model), method), torch.amp.GradScaler("cuda")
+            loop = wrap(api, model, adamw(model), method, **with_unused(api, method))
+            scaler = torch.amp.GradScaler("cuda")
             for step in range(7):
                 loop.optimizer.zero_grad(set_to_none=step != 4)
                 with loop.api.no_sync():
@@ -159,7 +160,7 @@ class HabitsTest(unittest.TestCase):
     def test_workers_that_drift_apart_under_allreduce_are_stopped(self):
         model = net()
         loop = wrap("DataParallel", model, adamw(model, 0.01 + 0.01 * dist.get_rank()), "allreduce")
-        with self.assertRaisesRegex(starling.RunError, "differ, although"):
+        with self.assertRaisesRegex(starling.RunError, "get the same gradients"):
             train(*loop[:2], range(5), lambda _: torch.cuda.synchronize())
 
     @on(4)
