@@ -297,6 +297,8 @@ class WrapperTest(unittest.TestCase):
             hooked(shard(init_device_mesh(device().type, (4,)), {}))
         with refusal("shard the model inside each worker"):
             starling.DataParallel(sharded(), method="methods/diloco")
+        with refusal("shard the model inside each worker"):
+            starling.DataParallel(shard(init_device_mesh(device().type, (4,)), {}), method="diloco")
         with refusal("is of local steps"):
             starling.DataParallel(sharded(), method="auto", set={"faults": history()})
         model = starling.DataParallel(sharded(), method="auto")

@@ -43,12 +43,12 @@ def uses_hook(options: Options, facts: Facts, parameters: Parameters) -> bool:
     return _takes_hook(parameters, options, facts.workers)
 
 
-def check_engine_may_train(options: Options, workers: int) -> None:
+def check_engine_may_train(options: Options) -> None:
     """Refuses a sharded model for which the engine cannot stand in for the hook."""
-    if options.keeps_mesh and workers > 1:
+    if options.keeps_mesh:
         raise ConfigError(
-            'under HSDP the method is "auto", plain all-reduce or quantized all-reduce, without '
-            "deterministic=True. For any other, shard the model inside each worker only"
+            'a mesh that spans the job takes "auto", plain all-reduce or quantized all-reduce, '
+            "without deterministic=True. For any other method, shard the model inside each worker"
         )
     if options.method == "auto" and _auto_request.begins_as_ddp(options):
         raise ConfigError(

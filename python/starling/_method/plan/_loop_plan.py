@@ -162,7 +162,7 @@ class Plan:
         self.uses_hook = _hook_choice.uses_hook(options, self.facts, parameters)
         self.is_plain_ddp = self.uses_hook and self.facts.replicated
         if options.gradients_only and not self.uses_hook:
-            _hook_choice.check_engine_may_train(options, mesh.workers)
+            _hook_choice.check_engine_may_train(options)
         if self.facts.replicated and parameters.has_half and not self.uses_hook:
             self._send_as_ddp_does()
         if saves_memory and has_inner:
