@@ -100,43 +100,37 @@ cc_library(
     "cuda",
 ]]
 
-KERNEL_SOURCES = {
-    "script_accum_adam": "//optim/optimizers/accum_adam",
-    "script_kernels": "//comm/compressors/tiled_hadamard",
-    "script_sums": "//core/device/cuda",
-}
-
-KERNEL_DEPS = [
-    "//comm/compressors/tiled_hadamard:gpu_codec",
-    "//core/device/cuda:script_library",
-    "//optim/optimizers/accum_adam:rules",
+KERNELS = [
+    "//comm/compressors/tiled_hadamard:script_kernels",
+    "//core/device/cuda:script_sums",
+    "//optim/optimizers/accum_adam:script_accum_adam",
 ]
 
 # It needs a CUDA toolkit, but not --config=cuda.
 cuda_shared_library(
     name = "script_kernels.so",
-    srcs = ["%s:%s.cu" % (package, name) for name, package in KERNEL_SOURCES.items()],
+    srcs = KERNELS,
     tags = ["manual"],
-    deps = KERNEL_DEPS,
+    deps = KERNELS,
 )
 
 [genrule(
-    name = name + "_as_cc",
-    srcs = ["%s:%s.cu" % (package, name)],
-    outs = [name + ".cc"],
+    name = label.split(":")[1] + "_as_cc",
+    srcs = [label],
+    outs = [label.split(":")[1] + ".cc"],
     cmd = "cp $< $@",
-) for name, package in KERNEL_SOURCES.items()]
+) for label in KERNELS]
 
 # The same library with the host as the GPU, for tests.
 cc_binary(
     name = "kernels_on_host.so",
     testonly = True,
-    srcs = [name + ".cc" for name in KERNEL_SOURCES],
+    srcs = [label.split(":")[1] + ".cc" for label in KERNELS],
     copts = ["-Wno-unknown-pragmas"],  # nvcc's unroll
     linkshared = True,
     target_compatible_with = WITHOUT_CUDA,
     visibility = ["//python:__subpackages__"],
-    deps = KERNEL_DEPS + ["//core/device/cuda:on_host"],
+    deps = KERNELS + ["//core/device/cuda:on_host"],
 )
 
 genrule(

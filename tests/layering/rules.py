@@ -267,7 +267,7 @@ def _deps_of(calls, file):
         files = set().union(*(call.get(k, set()) for k in (
             "srcs", "hdrs", "textual_hdrs", "linkstamp", "cuda_srcs")))
         deps = set().union(*(call.get(k, set()) for k in ("deps", "interface", "main", "always")))
-        if call["rule"] in ("cuda_library", "cuda_shared_library") or "cuda_srcs" in call:
+        if call["rule"] in ("cuda_library", "cuda_kernels") or "cuda_srcs" in call:
             deps = deps | {"//third_party/cuda"}
         if file in files:
             found = (found or set()) | deps

@@ -1,5 +1,5 @@
 load("//core:library.bzl", "starling_library", "starling_test")
-load("//third_party/cuda:cuda_library.bzl", "CUDA_ONLY", "WITHOUT_CUDA", "cuda_library")
+load("//third_party/cuda:cuda_library.bzl", "CUDA_ONLY", "WITHOUT_CUDA", "cuda_kernels", "cuda_library")
 
 package(default_visibility = ["//:__subpackages__"])
 
@@ -45,16 +45,15 @@ starling_library(
     ],
 )
 
-exports_files(["script_sums.cu"])
-
-starling_library(
-    name = "script_library",
-    srcs = [],
+# With the headers that all kernels of a script share.
+cuda_kernels(
+    name = "script_sums",
+    srcs = ["script_sums.cu"],
     hdrs = ["script_library.cuh", "tensor_lists.cuh"],
     deps = [":launch_headers", "//core:buffer", "//core/device:elements"],
 )
 
-# The same with the host as the card, for tests.
+# The device with the host as the card, for tests.
 starling_library(
     name = "on_host",
     testonly = True,

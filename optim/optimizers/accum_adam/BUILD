@@ -1,5 +1,6 @@
 load("//core:library.bzl", "starling_library")
 load("//core:plugin.bzl", "plugin_library")
+load("//third_party/cuda:cuda_library.bzl", "cuda_kernels")
 
 # Registers "accum_adam" and "accum_adamw".
 plugin_library(
@@ -26,21 +27,16 @@ plugin_library(
     ],
 )
 
-exports_files(
-    ["script_accum_adam.cu"],
-    visibility = ["//python/native:__pkg__"],
-)
-
-# The headers of that file.
-starling_library(
-    name = "rules",
-    srcs = [],
+cuda_kernels(
+    name = "script_accum_adam",
+    srcs = ["script_accum_adam.cu"],
     hdrs = [
         "accum_adam_kernel.h",
         "accum_adam_rule-inl.h",
     ],
     visibility = ["//python/native:__pkg__"],
     deps = [
+        "//core/device/cuda:script_sums",
         "//core/ops:fused_pass",
         "//optim/optimizers:adam_rule",
     ],
