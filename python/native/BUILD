@@ -100,37 +100,37 @@ cc_library(
     "cuda",
 ]]
 
-KERNELS = [
-    "//comm/compressors/tiled_hadamard:script_kernels",
-    "//core/device/cuda:script_sums",
-    "//optim/optimizers/accum_adam:script_accum_adam",
-]
+KERNELS = {
+    "accum_adam": "//optim/optimizers/accum_adam:script_accum_adam",
+    "codec": "//comm/compressors/tiled_hadamard:script_kernels",
+    "sums": "//core/device/cuda:script_sums",
+}
 
 # It needs a CUDA toolkit, but not --config=cuda.
 cuda_shared_library(
     name = "script_kernels.so",
-    srcs = KERNELS,
+    srcs = KERNELS.values(),
     tags = ["manual"],
-    deps = KERNELS,
+    deps = KERNELS.values(),
 )
 
 [genrule(
-    name = label.split(":")[1] + "_as_cc",
+    name = name + "_kernels_as_cc",
     srcs = [label],
-    outs = [label.split(":")[1] + ".cc"],
+    outs = [name + "_kernels.cc"],
     cmd = "cp $< $@",
-) for label in KERNELS]
+) for name, label in KERNELS.items()]
 
 # The same library with the host as the GPU, for tests.
 cc_binary(
     name = "kernels_on_host.so",
     testonly = True,
-    srcs = [label.split(":")[1] + ".cc" for label in KERNELS],
+    srcs = [name + "_kernels.cc" for name in KERNELS],
     copts = ["-Wno-unknown-pragmas"],  # nvcc's unroll
     linkshared = True,
     target_compatible_with = WITHOUT_CUDA,
     visibility = ["//python:__subpackages__"],
-    deps = KERNELS + ["//core/device/cuda:on_host"],
+    deps = KERNELS.values() + ["//core/device/cuda:on_host"],
 )
 
 genrule(
