@@ -129,7 +129,7 @@ MethodPrediction PredictQuantized(const JobMeasurement& job, const ModelSize& mo
   const double per_node = ProcessesPerNode(job);
   const double processes = nodes * per_node;
   const double reductions = 1e6 * job.model_mb / (model.parameters * model.item_bytes);
-  const double second_stages = nodes > 2 ? 1 : 0;
+  const double all_gathers = nodes > 2 ? 1 : 0;
   const double node_means = per_node > 1 ? 1 : 0;
 
   const double extra_bits =
@@ -139,12 +139,12 @@ MethodPrediction PredictQuantized(const JobMeasurement& job, const ModelSize& mo
   const double byte_share = (bits + extra_bits) / (8 * model.item_bytes);
   const double between_nodes = byte_share * (1 - 1 / nodes) / (1 - 1 / processes);
   const double time_share = between_nodes + job.node_time_share / 2;
-  const double lag = node_means + second_stages / 2;
+  const double lag = node_means + all_gathers / 2;
   const double wait_ms = WithBuckets(job, buckets, lag).AllReduceWaitMs(time_share);
 
   // Each process encodes its share and decodes all. An owner decodes a share more.
-  const double codec_share = (1 + (1 + second_stages) / per_node) / 2;
-  const double phases = static_cast<double>(buckets) * (1 + second_stages + 2 * node_means);
+  const double codec_share = (1 + (1 + all_gathers) / per_node) / 2;
+  const double phases = static_cast<double>(buckets) * (1 + all_gathers + 2 * node_means);
   const double own_ms = codec_share * CodecMs(model) + kMsPerBucketPhase * phases;
   const double transport_ms = job.all_reduce_work_ms * (between_nodes + node_means / 2);
   const double work_ms = reductions * own_ms + transport_ms + job.quantized_excess_ms;

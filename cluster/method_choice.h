@@ -56,7 +56,7 @@ struct ModelSize {
   double codec_ms = 0;  // to encode and decode all of it once, or 0 for an estimate
 };
 
-// The all-reduce of comm/two_stage_all_reduce.h, with the best number of buckets.
+// The all-reduce of comm/quantized_all_reduce.h, with the best number of buckets.
 MethodCandidate QuantizedCandidate(int bits, const ModelSize& model);
 
 inline constexpr char kExactMethod[] = "all-reduce";

@@ -1,5 +1,5 @@
 // What a compressor offers if its messages can be cut into blocks that do not depend on each other.
-// Different workers can then add up different blocks of a tensor (two_stage_all_reduce.h).
+// Different workers can then add up different blocks of a tensor (quantized_all_reduce.h).
 #ifndef COMM_BLOCKWISE_COMPRESSOR_H_
 #define COMM_BLOCKWISE_COMPRESSOR_H_
 

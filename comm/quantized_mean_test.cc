@@ -9,8 +9,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "comm/backend.h"
+#include "comm/quantized_all_reduce.h"
 #include "comm/testing/awkward_gradients.h"
-#include "comm/two_stage_all_reduce.h"
 #include "core/create_from_text.h"
 #include "core/registry.h"
 #include "core/status.h"
@@ -30,7 +30,7 @@ struct QuantizedMean {
   std::vector<int64_t> bytes_sent;  // by worker
 };
 
-// The parameter is the node of each worker. Two nodes take one stage, and more take two.
+// The parameter is the node of each worker. Two nodes encode once, and more encode twice.
 class QuantizedMeanTest : public testing::TestWithParam<std::vector<int>> {
  protected:
   static int Workers() { return static_cast<int>(GetParam().size()); }
@@ -55,8 +55,8 @@ class QuantizedMeanTest : public testing::TestWithParam<std::vector<int>> {
     const auto backend =
         Registry<Backend>::Global().Create(threads, {Workers(), 1, Workers()}).value();
     CHECK_OK(backend->Run([&](Communicator* comm) -> absl::Status {
-      TwoStageAllReduce all_reduce(comm, GroupByNode(ranks, GetParam()),
-                                   {TwoStageCompressor(compressor.get(), 0)});
+      QuantizedAllReduce all_reduce(comm, GroupByNode(ranks, GetParam()),
+                                    {QuantizerOf(compressor.get(), 0)});
       RETURN_IF_ERROR(all_reduce.Begin({0, 0, 1.0 / Workers()}, 0, gradients.tensors(),
                                        by_worker[comm->rank()].buffer()));
       RETURN_IF_ERROR(all_reduce.Finish());
@@ -77,9 +77,9 @@ class QuantizedMeanTest : public testing::TestWithParam<std::vector<int>> {
     if (gradients.bits() == 1) return;  // It has no room for both flags and codes.
     constexpr int kLeastEntries = 30;
     constexpr double kWorstOfAllLines = 6;  // Their scales are estimates.
-    // The second stage also encodes the error of the first.
-    const double of_two_stages = std::pow(1 + kWorstErrorOfWidth.at(gradients.bits()), 2) - 1;
-    const double most = kWorstOfAllLines * of_two_stages / Workers();
+    // The second encoding also holds the error of the first.
+    const double of_two_encodings = std::pow(1 + kWorstErrorOfWidth.at(gradients.bits()), 2) - 1;
+    const double most = kWorstOfAllLines * of_two_encodings / Workers();
     for (const FlatMatrix& tensor : gradients.tensors()) {
       std::vector<double> squares(tensor.rows + tensor.columns);
       std::vector<int> entries(squares.size());

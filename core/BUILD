@@ -80,7 +80,11 @@ starling_library(
 
 starling_test(
     name = "plugin_table_test",
-    deps = [":plugin_table", "//core/config:test_config_cc_proto"],
+    deps = [
+        ":plugin_table",
+        "//core/config:test_built_in_cc_proto",
+        "//core/config:test_config_cc_proto",
+    ],
 )
 
 starling_library(
@@ -96,7 +100,14 @@ starling_library(
     ],
 )
 
-starling_test(name = "registry_test", deps = [":registry", "//core/config:test_config_cc_proto"])
+starling_test(
+    name = "registry_test",
+    deps = [
+        ":registry",
+        "//core/config:test_built_in_cc_proto",
+        "//core/config:test_config_cc_proto",
+    ],
+)
 
 starling_library(name = "subprocess", deps = [":status", "//core/files:file_io"])
 

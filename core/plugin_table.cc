@@ -21,6 +21,10 @@ bool Answers(const PluginInfo& info, const std::string& canonical) {
   return false;
 }
 
+bool IsBuiltIn(const PluginInfo& info) {
+  return info.default_config->GetDescriptor()->file()->package() == "starling.built_in";
+}
+
 // Takes from `loser` the aliases that `winner` answers to. Returns whether it keeps its name.
 bool GiveWay(const PluginInfo& winner, PluginInfo* loser) {
   const auto is_taken = [&](const std::string& name) { return Answers(winner, Canonical(name)); };
@@ -45,8 +49,8 @@ bool PluginTable::Add(PluginInfo info) {
   }
   for (auto other = plugins.begin(); other != plugins.end();) {
     PluginInfo& present = *other->second;
-    if (info.facts.yields && !present.facts.yields && !GiveWay(present, &info)) return false;
-    if (present.facts.yields && !info.facts.yields && !GiveWay(info, &present)) {
+    if (IsBuiltIn(info) && !IsBuiltIn(present) && !GiveWay(present, &info)) return false;
+    if (IsBuiltIn(present) && !IsBuiltIn(info) && !GiveWay(info, &present)) {
       other = plugins.erase(other);
       continue;
     }

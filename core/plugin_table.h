@@ -23,17 +23,7 @@ struct PluginFacts {
   std::string source = {};                // paper or definition; may be empty
   std::vector<std::string> aliases = {};  // other accepted names
   std::string limits = {};  // legal worlds in words ("workers a power of two"); may be empty
-
-  // Whether its name and aliases give way to another plug-in that has them. Built-in plug-ins that
-  // are added after a release set this, so that they break no user's plug-in of the same name.
-  bool yields = false;
 };
-
-// Returns `facts` with `yields` set.
-inline PluginFacts Yielding(PluginFacts facts) {
-  facts.yields = true;
-  return facts;
-}
 
 struct PluginInfo {
   std::string kind;
@@ -47,9 +37,10 @@ class PluginTable {
  public:
   static PluginTable& Global();
 
-  // Adds a plug-in. CHECK-fails if its kind already has a plug-in of that name or alias, because
-  // that is a mistake in the build, unless exactly one of the two yields (PluginFacts). That one
-  // loses the alias, or is left out if it loses its name. Returns whether `info` was added.
+  // Adds a plug-in, and returns whether it was added. A user's plug-in takes a name or an alias
+  // from one whose config is in the package starling.built_in, so that a release breaks no program
+  // by adding a plug-in. Any other name that a kind has twice is a mistake in the build, and
+  // CHECK-fails.
   bool Add(PluginInfo info);
 
   // Names a plug-in that exists in Starling but not in this program, so that users who ask for it

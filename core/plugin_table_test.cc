@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "core/config/test_built_in.pb.h"
 #include "core/config/test_config.pb.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -50,22 +51,23 @@ TEST_F(PluginTableTest, FindsNamesAndAliasesWithEitherDash) {
   EXPECT_EQ(table_.Find("dataset", "torus"), nullptr);
 }
 
-TEST_F(PluginTableTest, AYieldingPluginGivesWayInEitherOrder) {
-  const auto yielding = [](PluginInfo info) {
-    info.facts.yields = true;
+TEST_F(PluginTableTest, AUsersPluginWinsInEitherOrder) {
+  const auto built_in = [](PluginInfo info) {
+    info.default_config = &built_in::TestConfig::default_instance();
     return info;
   };
   for (const bool users_first : {false, true}) {
-    std::vector<PluginInfo> infos = {yielding(Info("schedule", "linear")),
-                                     yielding(Info("schedule", "poly")),
-                                     yielding(Info("schedule", "wsd", {"trapezoid", "hold"})),
+    std::vector<PluginInfo> infos = {built_in(Info("schedule", "linear")),
+                                     built_in(Info("schedule", "poly")),
+                                     built_in(Info("schedule", "wsd", {"trapezoid", "hold"})),
                                      Info("schedule", "linear"),
                                      Info("schedule", "mine", {"poly"}),
                                      Info("schedule", "trapezoid")};
     if (users_first) std::reverse(infos.begin(), infos.end());
     PluginTable table;
     for (const PluginInfo& info : infos) table.Add(info);
-    EXPECT_FALSE(table.Find("schedule", "linear")->facts.yields);
+    EXPECT_EQ(table.Find("schedule", "linear")->default_config,
+              &testing::EmptyConfig::default_instance());
     EXPECT_EQ(table.Find("schedule", "poly")->facts.name, "mine");
     EXPECT_EQ(table.Find("schedule", "trapezoid")->facts.name, "trapezoid");
     EXPECT_THAT(table.Find("schedule", "wsd")->facts.aliases, ElementsAre("hold"));

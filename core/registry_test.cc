@@ -3,6 +3,7 @@
 #include <memory>
 #include <string>
 
+#include "core/config/test_built_in.pb.h"
 #include "core/config/test_config.pb.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -58,8 +59,13 @@ STARLING_REGISTER_PLUGIN(Rate, Scaled, testing::AdamConfig,
 STARLING_REGISTER_PLUGIN(Rate, Fixed, testing::SgdConfig, PluginFacts{"fixed", "lr", "", {}, ""});
 
 // Registered last, it must not replace the factory of "fixed".
-using Latecomer = Scaled;
-STARLING_REGISTER_PLUGIN(Rate, Latecomer, testing::AdamConfig, Yielding({"fixed", "gives way"}));
+struct Latecomer {
+  static absl::StatusOr<std::unique_ptr<Rate>> Create(const built_in::TestConfig&,
+                                                      const Rate::Context&) {
+    return absl::InternalError("the built-in plug-in has won");
+  }
+};
+STARLING_REGISTER_PLUGIN(Rate, Latecomer, built_in::TestConfig, PluginFacts{"fixed", "gives way"});
 
 absl::StatusOr<std::unique_ptr<Rate>> Create(const PluginRef& ref, int workers = 1) {
   return Registry<Rate>::Global().Create(ref, Rate::Context{workers});

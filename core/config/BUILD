@@ -102,6 +102,8 @@ starling_library(
     ],
 )
 
+starling_proto(name = "test_built_in", testonly = True)
+
 starling_proto(
     name = "test_config",
     testonly = True,

@@ -152,7 +152,7 @@ starling_library(
         ":mixing_plan",
         "//core:layout",
         "//experiments/plan/pipeline:stages",
-        "//optim:two_stage_average",
+        "//optim:quantized_average",
     ],
 )
 

@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_format.h"
 #include "experiments/plan/pipeline/stages.h"
-#include "optim/two_stage_average.h"
+#include "optim/quantized_average.h"
 
 namespace starling {
 namespace {

@@ -43,7 +43,7 @@ starling_library(
         "//experiments/plan:check_experiment",
         "//experiments/plan:experiment_cc_proto",
         "//optim:algorithm",
-        "//optim:two_stage_average",
+        "//optim:quantized_average",
         "//third_party/protobuf",
         "//topology",
         "//topology/analysis",

@@ -23,7 +23,7 @@
 #include "experiments/prediction/turns.h"
 #include "google/protobuf/descriptor.h"
 #include "google/protobuf/message.h"
-#include "optim/two_stage_average.h"
+#include "optim/quantized_average.h"
 #include "topology/analysis/analysis.h"
 
 namespace starling {

@@ -218,7 +218,7 @@ starling_library(
         ":torch_communicator",
         ":torch_device",
         "//comm:block_layout",
-        "//comm:two_stage_all_reduce",
+        "//comm:quantized_all_reduce",
         "//core:plugin_table",
         "//core:registry",
         "//core:status",

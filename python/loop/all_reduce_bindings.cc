@@ -12,7 +12,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "comm/block_layout.h"
-#include "comm/two_stage_all_reduce.h"
+#include "comm/quantized_all_reduce.h"
 #include "core/plugin_table.h"
 #include "core/random/random.h"
 #include "core/registry.h"
@@ -105,7 +105,7 @@ class ScriptCodec {
   }
 
   Place place() const { return place_; }
-  const BlockwiseCompressor* on_host() const { return TwoStageCompressor(compressor_.get(), 0); }
+  const BlockwiseCompressor* on_host() const { return QuantizerOf(compressor_.get(), 0); }
   const BlockCodec* kernels() const { return dynamic_cast<const BlockCodec*>(kernels_.get()); }
 
   int64_t Bytes(const FlatTensors& tensors, bool is_float64) const {
@@ -156,7 +156,7 @@ NodeRanks NodesOfAll(const std::vector<int>& node_of_rank) {
   return GroupByNode(ranks, node_of_rank);
 }
 
-// A TwoStageAllReduce over a script's processes. The caller keeps `transport` alive.
+// A QuantizedAllReduce over a script's processes. The caller keeps `transport` alive.
 class ScriptAllReduce {
  public:
   ScriptAllReduce(const ScriptCodec& codec, py::handle transport,
@@ -187,7 +187,7 @@ class ScriptAllReduce {
  private:
   const std::unique_ptr<TorchTransport> transport_;
   TorchCommunicator comm_;
-  TwoStageAllReduce all_reduce_;
+  QuantizedAllReduce all_reduce_;
 };
 
 }  // namespace
@@ -203,7 +203,7 @@ STARLING_BINDINGS(module) {
       .def("runs", &ScriptCodec::Runs)
       .def("encode", &ScriptCodec::Encode)
       .def("decode", &ScriptCodec::Decode);
-  py::class_<ScriptAllReduce>(module, "TwoStageAllReduce")
+  py::class_<ScriptAllReduce>(module, "QuantizedAllReduce")
       .def(py::init<const ScriptCodec&, py::handle, const std::vector<int>&, int, uint64_t>(),
            py::keep_alive<1, 2>())
       .def("begin", &ScriptAllReduce::Begin)

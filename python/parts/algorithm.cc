@@ -394,7 +394,7 @@ class PythonAlgorithm final : public AlgorithmBase, public BufferWeights, public
 };
 
 STARLING_REGISTER_PLUGIN(Algorithm, PythonAlgorithm, PythonPartConfig,
-                         Yielding({"python", "a starling.Algorithm of yours (file, make)"}));
+                         PluginFacts{"python", "a starling.Algorithm of yours (file, make)"});
 
 }  // namespace
 }  // namespace starling

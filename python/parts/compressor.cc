@@ -125,7 +125,7 @@ class PythonCompressor final : public Compressor {
 };
 
 STARLING_REGISTER_PLUGIN(Compressor, PythonCompressor, PythonPartConfig,
-                         Yielding({"python", "a starling.Compressor of yours (file, make)"}));
+                         PluginFacts{"python", "a starling.Compressor of yours (file, make)"});
 
 }  // namespace
 }  // namespace starling

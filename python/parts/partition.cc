@@ -70,7 +70,7 @@ class PythonPartition final : public Partition {
 };
 
 STARLING_REGISTER_PLUGIN(Partition, PythonPartition, PythonPartConfig,
-                         Yielding({"python", "a starling.Partition of yours (file, make)"}));
+                         PluginFacts{"python", "a starling.Partition of yours (file, make)"});
 
 }  // namespace
 }  // namespace starling

@@ -141,7 +141,7 @@ struct PythonTopology {
 };
 
 STARLING_REGISTER_PLUGIN(Topology, PythonTopology, PythonPartConfig,
-                         Yielding({"python", "a starling.Topology of yours (file, make)"}));
+                         PluginFacts{"python", "a starling.Topology of yours (file, make)"});
 
 }  // namespace
 }  // namespace starling

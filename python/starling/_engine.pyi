@@ -190,8 +190,8 @@ class BlockCodec:
         dtype: int,
     ) -> None: ...
 
-class TwoStageAllReduce:
-    """That of comm/two_stage_all_reduce.h. The caller keeps `transport` alive."""
+class QuantizedAllReduce:
+    """That of comm/quantized_all_reduce.h. The caller keeps `transport` alive."""
 
     def __init__(
         self, codec: BlockCodec, transport: object, node_of_rank: list[int], rank: int, seed: int

@@ -181,9 +181,10 @@ class Tcp final : public Backend {
   ProcessGroup group_;
 };
 
-STARLING_REGISTER_PLUGIN(
-    Backend, Tcp, TcpConfig,
-    Yielding({"tcp", "one process per worker over TCP; can survive worker failures"}));
+STARLING_REGISTER_PLUGIN(Backend, Tcp, TcpConfig,
+                         PluginFacts{
+                             "tcp",
+                             "one process per worker over TCP; can survive worker failures"});
 
 BackendFacts FactsOf(const TcpConfig& config) {
   BackendFacts facts;

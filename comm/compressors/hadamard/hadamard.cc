@@ -112,8 +112,8 @@ class Hadamard final : public Compressor, public BlockwiseCompressor, public Off
 };
 
 STARLING_REGISTER_PLUGIN(Compressor, Hadamard, HadamardConfig,
-                         Yielding({"hadamard", "quantization after a random Hadamard rotation",
-                                   "Vargaftik et al., ICML 2022"}));
+                         PluginFacts{"hadamard", "quantization after a random Hadamard rotation",
+                                     "Vargaftik et al., ICML 2022"});
 
 }  // namespace
 }  // namespace starling

@@ -144,8 +144,8 @@ class OneBit final : public Compressor {
 };
 
 STARLING_REGISTER_PLUGIN(Compressor, OneBit, OneBitConfig,
-                         Yielding({"one_bit", "1-bit compression with two means for each chunk",
-                                   "Seide et al., Interspeech 2014"}));
+                         PluginFacts{"one_bit", "1-bit compression with two means for each chunk",
+                                     "Seide et al., Interspeech 2014"});
 
 }  // namespace
 }  // namespace starling

@@ -174,9 +174,9 @@ class TiledHadamard final : public Compressor, public BlockwiseCompressor, publi
 };
 
 STARLING_REGISTER_PLUGIN(Compressor, TiledHadamard, TiledHadamardConfig,
-                         Yielding({"tiled_hadamard",
-                                   "hadamard with scales for rows and columns, which keeps zeros",
-                                   "after Vargaftik et al., ICML 2022"}));
+                         PluginFacts{"tiled_hadamard",
+                                     "hadamard with scales for rows and columns, which keeps zeros",
+                                     "after Vargaftik et al., ICML 2022"});
 
 }  // namespace
 }  // namespace starling

@@ -1,4 +1,4 @@
-// comm/quantized_mean_test.cc has the guarantees, in one stage and in two.
+// comm/quantized_mean_test.cc has the guarantees, for two nodes and for more.
 #include <cmath>
 #include <cstdint>
 #include <cstring>

@@ -34,9 +34,9 @@ struct Cifar100 {
 };
 
 STARLING_REGISTER_PLUGIN(Dataset, Cifar100, Cifar100Config,
-                         Yielding({"cifar100",
-                                   "60,000 colour images of 100 classes, 32 x 32 pixels",
-                                   "Krizhevsky 2009"}));
+                         PluginFacts{"cifar100",
+                                     "60,000 colour images of 100 classes, 32 x 32 pixels",
+                                     "Krizhevsky 2009"});
 
 }  // namespace
 }  // namespace starling

@@ -265,8 +265,9 @@ absl::Status Leaf::Divide(const LeafConfig& config, int64_t pooled) {
 }
 
 STARLING_REGISTER_PLUGIN(Dataset, Leaf, LeafConfig,
-                         Yielding({"leaf", "federated data in LEAF's JSON format, with their users",
-                                   "Caldas et al., LEAF, 2018"}));
+                         PluginFacts{"leaf",
+                                     "federated data in LEAF's JSON format, with their users",
+                                     "Caldas et al., LEAF, 2018"});
 
 }  // namespace
 }  // namespace starling

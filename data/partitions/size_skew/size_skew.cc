@@ -77,7 +77,8 @@ class SizeSkew final : public Partition {
 
 STARLING_REGISTER_PLUGIN(
     Partition, SizeSkew, SizeSkewConfig,
-    Yielding({"size_skew", "quantity skew: IID examples, with sizes drawn from Dirichlet(alpha)"}));
+    PluginFacts{"size_skew",
+                "quantity skew: IID examples, with sizes drawn from Dirichlet(alpha)"});
 
 }  // namespace
 }  // namespace starling

@@ -40,6 +40,6 @@ starling_library(
         "//experiments/plan:mixing_plan",
         "//experiments/plan:simulated_parts",
         "//optim:algorithm",
-        "//optim:two_stage_average",
+        "//optim:quantized_average",
     ],
 )

@@ -17,7 +17,7 @@
 #include "experiments/plan/pipeline/stages.h"
 #include "experiments/plan/simulated_parts.h"
 #include "optim/algorithm.h"
-#include "optim/two_stage_average.h"
+#include "optim/quantized_average.h"
 
 namespace starling {
 

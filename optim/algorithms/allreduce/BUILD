@@ -14,6 +14,6 @@ plugin_library(
         "//core/ops",
         "//optim:algorithm_base",
         "//optim:exact_average",
-        "//optim:two_stage_average",
+        "//optim:quantized_average",
     ],
 )

@@ -8,7 +8,7 @@
 // With `compress_with_lr` a compressor gets lr g_j, and the mean is divided by lr. Its residual
 // then keeps the size that it had as a step, whatever the schedule does later.
 //
-// A blockwise compressor without error feedback takes comm/two_stage_all_reduce.h, unless messages
+// A blockwise compressor without error feedback takes comm/quantized_all_reduce.h, unless messages
 // or members may be lost. Otherwise every worker gets all messages (optim/exact_average.h).
 //
 // Traffic per step: one group sum of all workers. No state beside the parameters. Takes no
@@ -21,7 +21,7 @@
 #include "optim/algorithm_base.h"
 #include "optim/algorithms/allreduce/allreduce.pb.h"
 #include "optim/exact_average.h"
-#include "optim/two_stage_average.h"
+#include "optim/quantized_average.h"
 
 namespace starling {
 namespace {
@@ -49,8 +49,8 @@ class Allreduce final : public AlgorithmBase {
   }
 
   absl::Status Start(const Worker& worker, Buffer x, Buffer g) override {
-    in_two_stages_ = TwoStageAverage::CreateIfPossible(worker);
-    if (in_two_stages_ == nullptr) {
+    quantized_ = QuantizedAverage::CreateIfPossible(worker);
+    if (quantized_ == nullptr) {
       ASSIGN_OR_RETURN(average_, ExactAverage::Create(worker, g.type));
     }
     return AlgorithmBase::Start(worker, x, g);
@@ -58,21 +58,21 @@ class Allreduce final : public AlgorithmBase {
 
   absl::Status OnBucketReady(const StepInfo& info, int b) override {
     if (scales()) ops::Scale(info.lr, g(b));
-    if (in_two_stages_ != nullptr) return in_two_stages_->Begin(info.step, b, g(b));
+    if (quantized_ != nullptr) return quantized_->Begin(info.step, b, g(b));
     return average_->Begin(info.step, b, g(b));
   }
 
   absl::Status OnStepEnd(const StepInfo& info) override {
     return UpdateByMeanGradient(info, [&](int b) -> absl::Status {
-      RETURN_IF_ERROR(in_two_stages_ != nullptr ? in_two_stages_->End() : average_->End(b));
+      RETURN_IF_ERROR(quantized_ != nullptr ? quantized_->End() : average_->End(b));
       if (scales()) ops::Scale(info.lr > 0 ? 1 / info.lr : 0, g(b));
       return absl::OkStatus();
     });
   }
 
   absl::Status OnMembership(const Membership& membership) override {
-    if (in_two_stages_ != nullptr) {
-      in_two_stages_->SetMembers(membership.living());
+    if (quantized_ != nullptr) {
+      quantized_->SetMembers(membership.living());
     } else {
       average_->SetMembers(membership);
     }
@@ -88,7 +88,7 @@ class Allreduce final : public AlgorithmBase {
 
   const bool compress_with_lr_;
   std::unique_ptr<ExactAverage> average_;  // One of these two is null.
-  std::unique_ptr<TwoStageAverage> in_two_stages_;
+  std::unique_ptr<QuantizedAverage> quantized_;
 };
 
 STARLING_REGISTER_PLUGIN(

@@ -51,7 +51,7 @@ TEST(Allreduce, ALearningRateOfZeroMovesNothingAndSpoilsNothing) {
   EXPECT_TRUE(SameBits(Train(run)->x, expected));
 }
 
-TEST(Allreduce, InTwoStagesWorkersStayEqualAndNearTheExactRun) {
+TEST(Allreduce, QuantizedWorkersStayEqualAndNearTheExactRun) {
   const auto compressor = CreateFromText<Compressor>("hadamard", "bits: 8").value();
   TestRun run = RunOver(TestTopology("complete", 5), "allreduce", "");
   run.steps = 12;
@@ -59,8 +59,8 @@ TEST(Allreduce, InTwoStagesWorkersStayEqualAndNearTheExactRun) {
   const Matrix exact = Train(run)->x;
   run.mixing.compressor = compressor.get();
   run.mixing.memory = 0;
-  const auto in_two_stages = Train(run);
-  const Matrix& x = in_two_stages->x;
+  const auto quantized = Train(run);
+  const Matrix& x = quantized->x;
   EXPECT_TRUE(SameBits(x, Matrix(x.size(), x[0])));
   EXPECT_LT(RelativeDifference(x, exact), 0.01);
 
@@ -70,7 +70,7 @@ TEST(Allreduce, InTwoStagesWorkersStayEqualAndNearTheExactRun) {
 
   run.restart_after = 0;
   run.mixing.memory = 1;
-  EXPECT_LT(in_two_stages->bytes_sent, 0.6 * Train(run)->bytes_sent);
+  EXPECT_LT(quantized->bytes_sent, 0.6 * Train(run)->bytes_sent);
 }
 
 }  // namespace

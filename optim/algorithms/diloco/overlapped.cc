@@ -701,8 +701,8 @@ class OverlappedDiloco final : public AlgorithmBase, public StreamControl, priva
 
 STARLING_REGISTER_PLUGIN(
     Algorithm, OverlappedDiloco, OverlappedDilocoConfig,
-    Yielding({"overlapped_diloco",
-              "DiLoCo that overlaps each exchange with the next interval, and keeps its steps"}));
+    PluginFacts{"overlapped_diloco",
+                "DiLoCo that overlaps each exchange with the next interval, and keeps its steps"});
 
 }  // namespace
 }  // namespace starling

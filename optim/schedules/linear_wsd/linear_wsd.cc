@@ -80,14 +80,14 @@ class Decay final : public Schedule {
 
 using Linear = Decay;
 STARLING_REGISTER_PLUGIN(Schedule, Linear, LinearConfig,
-                         Yielding({"linear", "linear decay to final_factor"}));
+                         PluginFacts{"linear", "linear decay to final_factor"});
 
 using Wsd = Decay;
 STARLING_REGISTER_PLUGIN(Schedule, Wsd, WsdConfig,
-                         Yielding({"wsd",
-                                   "warmup-stable-decay: constant, then a decay at the run's end",
-                                   "",
-                                   {"warmup_stable_decay"}}));
+                         PluginFacts{"wsd",
+                                     "warmup-stable-decay: constant, then a decay at the run's end",
+                                     "",
+                                     {"warmup_stable_decay"}});
 
 }  // namespace
 }  // namespace starling

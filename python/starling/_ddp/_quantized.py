@@ -1,4 +1,4 @@
-"""Hands buckets to the quantized all-reduce of comm/two_stage_all_reduce.h."""
+"""Hands buckets to the quantized all-reduce of comm/quantized_all_reduce.h."""
 
 import collections
 from typing import NamedTuple, Protocol
@@ -50,7 +50,7 @@ def needs_exact_gradients(optimizer: torch.optim.Optimizer) -> bool:
 
 
 def peers_of(rank: int, node_of_rank: list[int]) -> list[int]:
-    """Returns the processes with which `rank` may exchange messages (comm/two_stage_plan.h)."""
+    """Returns the processes with which `rank` may exchange messages (comm/quantized_plan.h)."""
     others = [other for other in range(len(node_of_rank)) if other != rank]
     if len(set(collections.Counter(node_of_rank).values())) > 1:  # The nodes' shares differ.
         return others
@@ -80,7 +80,7 @@ class QuantizedAllReduce:
             _device.use(device)
             _kernel_checks.require_kernels(device, "quantized all-reduce")
         self._codec = _engine.BlockCodec(codec.name, codec.bits, self._is_on_gpu)
-        self._engine = _engine.TwoStageAllReduce(self._codec, transport, node_of_rank, rank, seed)
+        self._engine = _engine.QuantizedAllReduce(self._codec, transport, node_of_rank, rank, seed)
         nodes = len(set(node_of_rank))
         self._nodes = nodes if nodes > 1 else len(node_of_rank)
         self._in_flight: list[tuple[Bucket, int]] = []  # each with its address

@@ -51,7 +51,7 @@ class Row(NamedTuple):
 
 
 class QuantizedMean:
-    """What comm/two_stage_all_reduce.h computes of flat gradients, without any exchange."""
+    """What comm/quantized_all_reduce.h computes of flat gradients, without any exchange."""
 
     def __init__(self, bits: int, shapes: list[torch.Size]) -> None:
         self._codec = TileCodec(bits, _engine.FlatTensors(shapes))

@@ -1,10 +1,10 @@
-// Who sends which blocks of a bucket to whom in a TwoStageAllReduce, as one worker sees it.
+// Who sends which blocks of a bucket to whom in a QuantizedAllReduce, as one worker sees it.
 //
 // The workers of a node divide the blocks into shares. The borders of all nodes' shares cut the
 // bucket into segments, each of which one worker of every node carries. With more than two nodes,
 // those carriers divide the segment again, and each owns the sum of its piece.
-#ifndef COMM_TWO_STAGE_PLAN_H_
-#define COMM_TWO_STAGE_PLAN_H_
+#ifndef COMM_QUANTIZED_PLAN_H_
+#define COMM_QUANTIZED_PLAN_H_
 
 #include <cstdint>
 #include <vector>
@@ -18,7 +18,7 @@ namespace starling {
 using NodeRanks = std::vector<std::vector<int>>;
 
 // All ranges count bytes of encoded blocks, which lie in one array of `slots` bytes.
-struct TwoStagePlan {
+struct QuantizedPlan {
   struct Transfer {
     int peer = 0;
     Range bytes;
@@ -37,18 +37,19 @@ struct TwoStagePlan {
   Range share;                   // this worker's
   int64_t slot_of_share = 0;
 
-  // These move slots. The mean of an owned piece is encoded into the slots of its own numbers.
-  Exchange first_stage;
+  // These move slots. Two nodes swap whole shares in the first, and need no all-gather. The mean of
+  // an owned piece is encoded into the slots of its own numbers.
+  Exchange reduce_scatter;
   std::vector<Sum> owned;
-  Exchange second_stage;
+  Exchange all_gather;
   Exchange inside_node;
 
-  Sum result;  // of one message after a second stage
+  Sum result;  // of one message after an all-gather
 };
 
 // There are at least two nodes, and one of them has `rank`.
-TwoStagePlan PlanTwoStages(const NodeRanks& nodes, int rank, const BlockLayout& layout);
+QuantizedPlan PlanQuantized(const NodeRanks& nodes, int rank, const BlockLayout& layout);
 
 }  // namespace starling
 
-#endif  // COMM_TWO_STAGE_PLAN_H_
+#endif  // COMM_QUANTIZED_PLAN_H_

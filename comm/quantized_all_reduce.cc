@@ -1,4 +1,4 @@
-#include "comm/two_stage_all_reduce.h"
+#include "comm/quantized_all_reduce.h"
 
 #include <algorithm>
 #include <map>
@@ -22,7 +22,7 @@ Range SpanOfElements(absl::Span<const BlockRun> runs) {
 
 }  // namespace
 
-const BlockwiseCompressor* TwoStageCompressor(const Compressor* compressor, double memory) {
+const BlockwiseCompressor* QuantizerOf(const Compressor* compressor, double memory) {
   return memory == 0 ? dynamic_cast<const BlockwiseCompressor*>(compressor) : nullptr;
 }
 
@@ -38,10 +38,10 @@ NodeRanks GroupByNode(absl::Span<const int> ranks, absl::Span<const int> node_of
   return nodes;
 }
 
-struct TwoStageAllReduce::Bucket {
+struct QuantizedAllReduce::Bucket {
   int index = 0;
   std::vector<FlatMatrix> tensors;
-  TwoStagePlan plan;
+  QuantizedPlan plan;
 
   // The blocks in the plan's ranges of bytes.
   std::vector<BlockRun> of_share;
@@ -70,16 +70,16 @@ struct TwoStageAllReduce::Bucket {
   }
 };
 
-TwoStageAllReduce::TwoStageAllReduce(Communicator* comm, NodeRanks nodes, const Options& options)
+QuantizedAllReduce::QuantizedAllReduce(Communicator* comm, NodeRanks nodes, const Options& options)
     : comm_(comm),
       nodes_(std::move(nodes)),
       options_(options),
       has_shared_nodes_(absl::c_any_of(nodes_, [](const auto& node) { return node.size() > 1; })) {}
 
-TwoStageAllReduce::~TwoStageAllReduce() = default;
+QuantizedAllReduce::~QuantizedAllReduce() = default;
 
-absl::Status TwoStageAllReduce::Plan(int index, absl::Span<const FlatMatrix> tensors,
-                                     Buffer values) {
+absl::Status QuantizedAllReduce::Plan(int index, absl::Span<const FlatMatrix> tensors,
+                                      Buffer values) {
   buckets_.resize(index);  // The later ones will differ too.
   if (index == 0) {
     for (Arena& arena : received_shares_) arena = Arena();
@@ -88,14 +88,14 @@ absl::Status TwoStageAllReduce::Plan(int index, absl::Span<const FlatMatrix> ten
   const BlockLayout layout(options_.compressor, tensors, values.type);
   bucket->index = index;
   bucket->tensors.assign(tensors.begin(), tensors.end());
-  bucket->plan = PlanTwoStages(nodes_, comm_->rank(), layout);
-  const TwoStagePlan& plan = bucket->plan;
+  bucket->plan = PlanQuantized(nodes_, comm_->rank(), layout);
+  const QuantizedPlan& plan = bucket->plan;
   bucket->of_share = layout.RunsIn(plan.share);
   bucket->of_result = layout.RunsIn(plan.result.bytes);
-  for (const TwoStagePlan::Sum& sum : plan.owned) {
+  for (const QuantizedPlan::Sum& sum : plan.owned) {
     bucket->of_owned.push_back(layout.RunsIn(sum.bytes));
   }
-  for (const TwoStagePlan::Transfer& share : plan.shares) {
+  for (const QuantizedPlan::Transfer& share : plan.shares) {
     bucket->share_elements.push_back(SpanOfElements(layout.RunsIn(share.bytes)));
   }
   ASSIGN_OR_RETURN(bucket->slots, MakeArena(plan.slots, DType::kByte, values.place));
@@ -110,7 +110,7 @@ absl::Status TwoStageAllReduce::Plan(int index, absl::Span<const FlatMatrix> ten
 }
 
 // Starts sends_ and receives_, and gives them their keys.
-absl::Status TwoStageAllReduce::Post(Bucket* bucket, Phase phase) {
+absl::Status QuantizedAllReduce::Post(Bucket* bucket, Phase phase) {
   bucket->phase = phase;
   if (sends_.empty() && receives_.empty()) return absl::OkStatus();
   // Several messages between the same two workers need different keys.
@@ -132,8 +132,8 @@ absl::Status TwoStageAllReduce::Post(Bucket* bucket, Phase phase) {
   return absl::OkStatus();
 }
 
-absl::Status TwoStageAllReduce::PostSlots(Bucket* bucket, Phase phase,
-                                          const TwoStagePlan::Exchange& exchange) {
+absl::Status QuantizedAllReduce::PostSlots(Bucket* bucket, Phase phase,
+                                           const QuantizedPlan::Exchange& exchange) {
   for (const auto& [peer, slots] : exchange.sends) {
     sends_.push_back({peer, {}, bucket->Slots(slots.offset, slots.count)});
   }
@@ -144,7 +144,7 @@ absl::Status TwoStageAllReduce::PostSlots(Bucket* bucket, Phase phase,
 }
 
 // Returns where the share of the node's worker number `member` lies once it has arrived.
-Buffer TwoStageAllReduce::ShareFrom(const Bucket& bucket, size_t member) const {
+Buffer QuantizedAllReduce::ShareFrom(const Bucket& bucket, size_t member) const {
   const Buffer own = bucket.Elements(SpanOfElements(bucket.of_share));
   const int peer = bucket.plan.shares[member].peer;
   if (peer == comm_->rank()) return own;
@@ -153,7 +153,7 @@ Buffer TwoStageAllReduce::ShareFrom(const Bucket& bucket, size_t member) const {
   return {received.Slice(place * own.bytes(), own.bytes()).data, own.count, own.type, own.place};
 }
 
-absl::Status TwoStageAllReduce::BeginNodeMean(Bucket* bucket) {
+absl::Status QuantizedAllReduce::BeginNodeMean(Bucket* bucket) {
   for (size_t member = 0; member < bucket->plan.shares.size(); ++member) {
     const int peer = bucket->plan.shares[member].peer;
     if (peer == comm_->rank()) continue;
@@ -165,7 +165,7 @@ absl::Status TwoStageAllReduce::BeginNodeMean(Bucket* bucket) {
 }
 
 // A sum could overflow F16, which the mean does not.
-void TwoStageAllReduce::EndNodeMean(Bucket* bucket) {
+void QuantizedAllReduce::EndNodeMean(Bucket* bucket) {
   const size_t members = bucket->plan.shares.size();
   if (members == 1 || bucket->plan.share.count == 0) return;
   sources_.clear();
@@ -175,18 +175,18 @@ void TwoStageAllReduce::EndNodeMean(Bucket* bucket) {
   ops::WeightedSum(sources_, bucket->Elements(SpanOfElements(bucket->of_share)));
 }
 
-const BlockCodec* TwoStageAllReduce::CodecFor(const Bucket& bucket) const {
+const BlockCodec* QuantizedAllReduce::CodecFor(const Bucket& bucket) const {
   if (bucket.values.place == Place::kVirtual) return nullptr;
   return bucket.values.place == Place::kDevice ? options_.kernels : options_.compressor;
 }
 
-uint64_t TwoStageAllReduce::SignStream(Phase stage) const {
-  const int number = 2 * round_.pass + (stage == kSecondStage ? 1 : 0);
+uint64_t QuantizedAllReduce::SignStream(Phase phase) const {
+  const int number = 2 * round_.pass + (phase == kAllGather ? 1 : 0);
   return StreamKey(options_.seed, Purpose::kCompression, number, round_.step);
 }
 
-absl::Status TwoStageAllReduce::Decode(Bucket* bucket, const TwoStagePlan::Sum& sum,
-                                       absl::Span<const BlockRun> runs) {
+absl::Status QuantizedAllReduce::Decode(Bucket* bucket, const QuantizedPlan::Sum& sum,
+                                        absl::Span<const BlockRun> runs) {
   const BlockCodec* const codec = CodecFor(*bucket);
   if (codec == nullptr || runs.empty()) return absl::OkStatus();
   const bool is_of_nodes = sum.messages.size() > 1;
@@ -196,54 +196,55 @@ absl::Status TwoStageAllReduce::Decode(Bucket* bucket, const TwoStagePlan::Sum& 
         is_of_nodes ? round_.weight * static_cast<double>(nodes_[node].size()) : 1;
     sources_.push_back({weight, bucket->Slots(sum.messages[node], sum.bytes.count)});
   }
-  const uint64_t signs = SignStream(is_of_nodes ? kFirstStage : kSecondStage);
+  const uint64_t signs = SignStream(is_of_nodes ? kReduceScatter : kAllGather);
   if (codec->DecodeBlocks(runs, sources_, signs, /*adds=*/false, bucket->values)) {
     return absl::OkStatus();
   }
   return absl::DataLossError("a message of the quantized all-reduce was damaged on its way");
 }
 
-absl::Status TwoStageAllReduce::BeginFirstStage(Bucket* bucket) {
-  const TwoStagePlan& plan = bucket->plan;
+absl::Status QuantizedAllReduce::BeginReduceScatter(Bucket* bucket) {
+  const QuantizedPlan& plan = bucket->plan;
   if (const BlockCodec* const codec = CodecFor(*bucket); codec && plan.share.count > 0) {
-    codec->EncodeBlocks(bucket->of_share, bucket->values, SignStream(kFirstStage),
+    codec->EncodeBlocks(bucket->of_share, bucket->values, SignStream(kReduceScatter),
                         bucket->Slots(plan.slot_of_share, plan.share.count));
   }
-  return PostSlots(bucket, kFirstStage, plan.first_stage);
+  return PostSlots(bucket, kReduceScatter, plan.reduce_scatter);
 }
 
-absl::Status TwoStageAllReduce::BeginSecondStage(Bucket* bucket) {
+absl::Status QuantizedAllReduce::BeginAllGather(Bucket* bucket) {
   const BlockCodec* const codec = CodecFor(*bucket);
   for (size_t i = 0; codec != nullptr && i < bucket->plan.owned.size(); ++i) {
-    const TwoStagePlan::Sum& sum = bucket->plan.owned[i];
+    const QuantizedPlan::Sum& sum = bucket->plan.owned[i];
     RETURN_IF_ERROR(Decode(bucket, sum, bucket->of_owned[i]));
-    codec->EncodeBlocks(bucket->of_owned[i], bucket->values, SignStream(kSecondStage),
+    codec->EncodeBlocks(bucket->of_owned[i], bucket->values, SignStream(kAllGather),
                         bucket->Slots(sum.bytes.offset, sum.bytes.count));
   }
-  return PostSlots(bucket, kSecondStage, bucket->plan.second_stage);
+  return PostSlots(bucket, kAllGather, bucket->plan.all_gather);
 }
 
-bool TwoStageAllReduce::HasFurtherStage(const Bucket& bucket) const {
-  return bucket.phase == kNodeMean || (bucket.phase == kFirstStage && nodes_.size() > 2);
+bool QuantizedAllReduce::HasFurtherEncoding(const Bucket& bucket) const {
+  return bucket.phase == kNodeMean || (bucket.phase == kReduceScatter && nodes_.size() > 2);
 }
 
 // The newest bucket comes first, so that the link has work while the others are awaited.
-absl::Status TwoStageAllReduce::MoveOn() {
-  for (auto one = in_flight_.rbegin(); one != in_flight_.rend() && HasFurtherStage(**one); ++one) {
+absl::Status QuantizedAllReduce::MoveOn() {
+  for (auto one = in_flight_.rbegin(); one != in_flight_.rend() && HasFurtherEncoding(**one);
+       ++one) {
     Bucket* const bucket = *one;
     RETURN_IF_ERROR(bucket->Wait());
-    if (bucket->phase == kFirstStage) {
-      RETURN_IF_ERROR(BeginSecondStage(bucket));
+    if (bucket->phase == kReduceScatter) {
+      RETURN_IF_ERROR(BeginAllGather(bucket));
     } else {
       EndNodeMean(bucket);
-      RETURN_IF_ERROR(BeginFirstStage(bucket));
+      RETURN_IF_ERROR(BeginReduceScatter(bucket));
     }
   }
   return absl::OkStatus();
 }
 
-absl::Status TwoStageAllReduce::Begin(const Round& round, int index,
-                                      absl::Span<const FlatMatrix> tensors, Buffer values) {
+absl::Status QuantizedAllReduce::Begin(const Round& round, int index,
+                                       absl::Span<const FlatMatrix> tensors, Buffer values) {
   if (nodes_.size() == 1) return absl::OkStatus();
   const auto planned = static_cast<int>(buckets_.size());
   if (index > planned || (!in_flight_.empty() && index != in_flight_.back()->index + 1)) {
@@ -258,14 +259,14 @@ absl::Status TwoStageAllReduce::Begin(const Round& round, int index,
   round_ = round;
   Bucket* const bucket = buckets_[index].get();
   bucket->values = values;
-  RETURN_IF_ERROR(has_shared_nodes_ ? BeginNodeMean(bucket) : BeginFirstStage(bucket));
+  RETURN_IF_ERROR(has_shared_nodes_ ? BeginNodeMean(bucket) : BeginReduceScatter(bucket));
   RETURN_IF_ERROR(MoveOn());
   in_flight_.push_back(bucket);
   return absl::OkStatus();
 }
 
-absl::Status TwoStageAllReduce::Finish() {
-  while (!in_flight_.empty() && HasFurtherStage(*in_flight_.back())) RETURN_IF_ERROR(MoveOn());
+absl::Status QuantizedAllReduce::Finish() {
+  while (!in_flight_.empty() && HasFurtherEncoding(*in_flight_.back())) RETURN_IF_ERROR(MoveOn());
   if (has_shared_nodes_) {
     for (Bucket* const bucket : in_flight_) {
       RETURN_IF_ERROR(bucket->Wait());
@@ -280,7 +281,7 @@ absl::Status TwoStageAllReduce::Finish() {
   return absl::OkStatus();
 }
 
-absl::Status TwoStageAllReduce::RepeatSum(int index, Buffer out) {
+absl::Status QuantizedAllReduce::RepeatSum(int index, Buffer out) {
   if (!in_flight_.empty() || index >= static_cast<int>(buckets_.size())) {
     return absl::FailedPreconditionError("that bucket has no finished sum");
   }

@@ -9,8 +9,8 @@
 // All workers get the same bits, which depend on the nodes but not on where buckets end. They post
 // their exchanges in one order, and need no thread for that: each new bucket moves the earlier ones
 // on by a phase, and so waits for what was sent one bucket before.
-#ifndef COMM_TWO_STAGE_ALL_REDUCE_H_
-#define COMM_TWO_STAGE_ALL_REDUCE_H_
+#ifndef COMM_QUANTIZED_ALL_REDUCE_H_
+#define COMM_QUANTIZED_ALL_REDUCE_H_
 
 #include <cstdint>
 #include <memory>
@@ -22,21 +22,21 @@
 #include "comm/blockwise_compressor.h"
 #include "comm/communicator.h"
 #include "comm/compressor.h"
-#include "comm/two_stage_plan.h"
+#include "comm/quantized_plan.h"
 #include "core/buffer.h"
 #include "core/layout.h"
 
 namespace starling {
 
-// Returns `compressor` if an all-reduce of gradients takes two stages with it and with this
-// mixing.memory. Otherwise it returns null, as it does for no compressor.
-const BlockwiseCompressor* TwoStageCompressor(const Compressor* compressor, double memory);
+// Returns `compressor` if a QuantizedAllReduce can use it with this mixing.memory. Otherwise it
+// returns null, as it does for no compressor.
+const BlockwiseCompressor* QuantizerOf(const Compressor* compressor, double memory);
 
 // Takes the sorted ranks, and the node of every rank. If all are on one node, the result has a node
 // for each, because nothing would be compressed otherwise.
 NodeRanks GroupByNode(absl::Span<const int> ranks, absl::Span<const int> node_of_rank);
 
-class TwoStageAllReduce {
+class QuantizedAllReduce {
  public:
   // The pointers are not owned.
   struct Options {
@@ -54,8 +54,8 @@ class TwoStageAllReduce {
     double weight = 1;  // of each worker's values in the sum
   };
 
-  TwoStageAllReduce(Communicator* comm, NodeRanks nodes, const Options& options);
-  ~TwoStageAllReduce();
+  QuantizedAllReduce(Communicator* comm, NodeRanks nodes, const Options& options);
+  ~QuantizedAllReduce();
 
   // Starts to replace the `tensors` of `values` by their weighted sum. The `index` of a bucket
   // counts from 0 in each round. A bucket is planned anew if its tensors have changed.
@@ -69,25 +69,25 @@ class TwoStageAllReduce {
   absl::Status RepeatSum(int index, Buffer out);
 
  private:
-  enum Phase { kNodeMean, kFirstStage, kSecondStage, kInsideNode, kPhases };
+  enum Phase { kNodeMean, kReduceScatter, kAllGather, kInsideNode, kPhases };
   struct Bucket;
 
   absl::Status Plan(int index, absl::Span<const FlatMatrix> tensors, Buffer values);
   absl::Status Post(Bucket* bucket, Phase phase);
-  absl::Status PostSlots(Bucket* bucket, Phase phase, const TwoStagePlan::Exchange& exchange);
+  absl::Status PostSlots(Bucket* bucket, Phase phase, const QuantizedPlan::Exchange& exchange);
 
   Buffer ShareFrom(const Bucket& bucket, size_t member) const;
   absl::Status BeginNodeMean(Bucket* bucket);
   void EndNodeMean(Bucket* bucket);
-  absl::Status BeginFirstStage(Bucket* bucket);
-  absl::Status BeginSecondStage(Bucket* bucket);
-  bool HasFurtherStage(const Bucket& bucket) const;
+  absl::Status BeginReduceScatter(Bucket* bucket);
+  absl::Status BeginAllGather(Bucket* bucket);
+  bool HasFurtherEncoding(const Bucket& bucket) const;
   absl::Status MoveOn();
 
-  absl::Status Decode(Bucket* bucket, const TwoStagePlan::Sum& sum,
+  absl::Status Decode(Bucket* bucket, const QuantizedPlan::Sum& sum,
                       absl::Span<const BlockRun> runs);
   const BlockCodec* CodecFor(const Bucket& bucket) const;
-  uint64_t SignStream(Phase stage) const;
+  uint64_t SignStream(Phase phase) const;
 
   Communicator* const comm_;
   const NodeRanks nodes_;
@@ -107,4 +107,4 @@ class TwoStageAllReduce {
 
 }  // namespace starling
 
-#endif  // COMM_TWO_STAGE_ALL_REDUCE_H_
+#endif  // COMM_QUANTIZED_ALL_REDUCE_H_

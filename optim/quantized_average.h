@@ -1,6 +1,6 @@
-// The mean of all living workers' buckets, by comm/two_stage_all_reduce.h with mixing.compressor.
-#ifndef OPTIM_TWO_STAGE_AVERAGE_H_
-#define OPTIM_TWO_STAGE_AVERAGE_H_
+// The mean of all living workers' buckets, by comm/quantized_all_reduce.h with mixing.compressor.
+#ifndef OPTIM_QUANTIZED_AVERAGE_H_
+#define OPTIM_QUANTIZED_AVERAGE_H_
 
 #include <cstdint>
 #include <memory>
@@ -8,7 +8,7 @@
 
 #include "absl/status/status.h"
 #include "absl/types/span.h"
-#include "comm/two_stage_all_reduce.h"
+#include "comm/quantized_all_reduce.h"
 #include "optim/algorithm.h"
 #include "optim/worker.h"
 
@@ -18,10 +18,10 @@ namespace starling {
 // with the group. `compressor` may be null.
 bool AllGathersMessages(const AlgorithmFacts& facts, const Compressor* compressor, double memory);
 
-class TwoStageAverage {
+class QuantizedAverage {
  public:
   // Returns null for other compressors, with error feedback, and where a message may not arrive.
-  static std::unique_ptr<TwoStageAverage> CreateIfPossible(const Worker& worker);
+  static std::unique_ptr<QuantizedAverage> CreateIfPossible(const Worker& worker);
 
   // No average may be under way.
   void SetMembers(absl::Span<const int> ranks);
@@ -33,17 +33,17 @@ class TwoStageAverage {
   absl::Status End() { return all_reduce_->Finish(); }
 
  private:
-  TwoStageAverage(const Worker& worker, const BlockwiseCompressor* compressor);
+  QuantizedAverage(const Worker& worker, const BlockwiseCompressor* compressor);
 
   Communicator* const comm_;
   const bool overlaps_;
   std::unique_ptr<CompressorKernels> own_kernels_;
-  TwoStageAllReduce::Options options_;
+  QuantizedAllReduce::Options options_;
   std::vector<std::vector<FlatMatrix>> tensors_;  // by bucket
   double weight_ = 1;
-  std::unique_ptr<TwoStageAllReduce> all_reduce_;
+  std::unique_ptr<QuantizedAllReduce> all_reduce_;
 };
 
 }  // namespace starling
 
-#endif  // OPTIM_TWO_STAGE_AVERAGE_H_
+#endif  // OPTIM_QUANTIZED_AVERAGE_H_

@@ -1,4 +1,4 @@
-#include "optim/two_stage_average.h"
+#include "optim/quantized_average.h"
 
 #include <numeric>
 
@@ -10,16 +10,16 @@ namespace starling {
 
 bool AllGathersMessages(const AlgorithmFacts& facts, const Compressor* compressor, double memory) {
   if (compressor == nullptr || compressor->summable()) return false;
-  return !facts.equals_mean_gradient || TwoStageCompressor(compressor, memory) == nullptr;
+  return !facts.equals_mean_gradient || QuantizerOf(compressor, memory) == nullptr;
 }
 
-std::unique_ptr<TwoStageAverage> TwoStageAverage::CreateIfPossible(const Worker& worker) {
-  const auto* const compressor = TwoStageCompressor(worker.mixing.compressor, worker.mixing.memory);
+std::unique_ptr<QuantizedAverage> QuantizedAverage::CreateIfPossible(const Worker& worker) {
+  const auto* const compressor = QuantizerOf(worker.mixing.compressor, worker.mixing.memory);
   if (compressor == nullptr || worker.is_live || worker.conditions != nullptr) return nullptr;
-  return absl::WrapUnique(new TwoStageAverage(worker, compressor));
+  return absl::WrapUnique(new QuantizedAverage(worker, compressor));
 }
 
-TwoStageAverage::TwoStageAverage(const Worker& worker, const BlockwiseCompressor* compressor)
+QuantizedAverage::QuantizedAverage(const Worker& worker, const BlockwiseCompressor* compressor)
     : comm_(worker.comm), overlaps_(worker.mixing.overlap) {
   const CompressorKernels* kernels = worker.mixing.kernels;
   if (kernels == nullptr && worker.place.value_or(comm_->place()) == Place::kDevice) {
@@ -44,15 +44,15 @@ TwoStageAverage::TwoStageAverage(const Worker& worker, const BlockwiseCompressor
   SetMembers(everyone);
 }
 
-void TwoStageAverage::SetMembers(absl::Span<const int> ranks) {
+void QuantizedAverage::SetMembers(absl::Span<const int> ranks) {
   std::vector<int> node_of_rank(comm_->size());
   for (const int rank : ranks) node_of_rank[rank] = rank / comm_->workers_per_node();
   weight_ = 1.0 / static_cast<double>(ranks.size());
   all_reduce_ =
-      std::make_unique<TwoStageAllReduce>(comm_, GroupByNode(ranks, node_of_rank), options_);
+      std::make_unique<QuantizedAllReduce>(comm_, GroupByNode(ranks, node_of_rank), options_);
 }
 
-absl::Status TwoStageAverage::Begin(int64_t step, int bucket, Buffer values) {
+absl::Status QuantizedAverage::Begin(int64_t step, int bucket, Buffer values) {
   RETURN_IF_ERROR(all_reduce_->Begin({step, 0, weight_}, bucket, tensors_[bucket], values));
   return overlaps_ ? absl::OkStatus() : End();
 }

@@ -1,4 +1,4 @@
-#include "comm/two_stage_plan.h"
+#include "comm/quantized_plan.h"
 
 #include <algorithm>
 #include <utility>
@@ -8,7 +8,7 @@
 namespace starling {
 namespace {
 
-using Transfers = std::vector<TwoStagePlan::Transfer>;
+using Transfers = std::vector<QuantizedPlan::Transfer>;
 
 // Returns one of about equal parts of whole blocks.
 Range EvenPart(const BlockLayout& layout, const Range& whole, size_t parts, size_t index) {
@@ -52,7 +52,7 @@ std::vector<Segment> SegmentsOfShare(const NodeRanks& nodes, const BlockLayout& 
 }
 
 // The slots hold the first node's message, and then the second's.
-void PlanSwap(const std::vector<Segment>& segments, size_t node, TwoStagePlan* plan) {
+void PlanSwap(const std::vector<Segment>& segments, size_t node, QuantizedPlan* plan) {
   const int64_t bytes = plan->result.bytes.count;
   plan->slots = 2 * bytes;
   plan->result.messages = {0, bytes};
@@ -60,14 +60,15 @@ void PlanSwap(const std::vector<Segment>& segments, size_t node, TwoStagePlan* p
   const int64_t other = plan->result.messages[1 - node];
   plan->slot_of_share = own + plan->share.offset;
   for (const auto& [range, carriers] : segments) {
-    AddTransfer(carriers[1 - node], own + range.offset, range.count, &plan->first_stage.sends);
-    AddTransfer(carriers[1 - node], other + range.offset, range.count, &plan->first_stage.receives);
+    AddTransfer(carriers[1 - node], own + range.offset, range.count, &plan->reduce_scatter.sends);
+    AddTransfer(carriers[1 - node], other + range.offset, range.count,
+                &plan->reduce_scatter.receives);
   }
 }
 
 // The slots hold the mean's message, this worker's share, and then what it receives for its pieces.
 void PlanOwners(const BlockLayout& layout, const std::vector<Segment>& segments, size_t node,
-                TwoStagePlan* plan) {
+                QuantizedPlan* plan) {
   plan->result.messages = {0};
   plan->slot_of_share = plan->result.bytes.count;
   plan->slots = plan->slot_of_share + plan->share.count;
@@ -82,10 +83,10 @@ void PlanOwners(const BlockLayout& layout, const std::vector<Segment>& segments,
       const int peer = carriers[other];
       const Range theirs = EvenPart(layout, range, nodes, other);
       messages[other] = std::exchange(plan->slots, plan->slots + own.count);
-      AddTransfer(peer, to_slot + theirs.offset, theirs.count, &plan->first_stage.sends);
-      AddTransfer(peer, messages[other], own.count, &plan->first_stage.receives);
-      AddTransfer(peer, own.offset, own.count, &plan->second_stage.sends);
-      AddTransfer(peer, theirs.offset, theirs.count, &plan->second_stage.receives);
+      AddTransfer(peer, to_slot + theirs.offset, theirs.count, &plan->reduce_scatter.sends);
+      AddTransfer(peer, messages[other], own.count, &plan->reduce_scatter.receives);
+      AddTransfer(peer, own.offset, own.count, &plan->all_gather.sends);
+      AddTransfer(peer, theirs.offset, theirs.count, &plan->all_gather.receives);
     }
     if (own.count > 0) plan->owned.push_back({own, std::move(messages)});
   }
@@ -93,11 +94,11 @@ void PlanOwners(const BlockLayout& layout, const std::vector<Segment>& segments,
 
 }  // namespace
 
-TwoStagePlan PlanTwoStages(const NodeRanks& nodes, int rank, const BlockLayout& layout) {
+QuantizedPlan PlanQuantized(const NodeRanks& nodes, int rank, const BlockLayout& layout) {
   const int64_t bytes = layout.bytes();
   size_t node = 0;
   while (!absl::c_linear_search(nodes[node], rank)) ++node;
-  TwoStagePlan plan;
+  QuantizedPlan plan;
   plan.result.bytes = {0, bytes};
   for (const int peer : nodes[node]) {
     plan.shares.push_back(

@@ -1,4 +1,4 @@
-#include "comm/two_stage_all_reduce.h"
+#include "comm/quantized_all_reduce.h"
 
 #include <cmath>
 #include <cstdint>
@@ -32,7 +32,7 @@ const Compressor& FourBits() {
   return *compressor;
 }
 
-const BlockwiseCompressor& Codec() { return *TwoStageCompressor(&FourBits(), 0); }
+const BlockwiseCompressor& Codec() { return *QuantizerOf(&FourBits(), 0); }
 
 std::vector<FlatMatrix> TensorsFrom(size_t first, size_t end) {
   std::vector<FlatMatrix> tensors;
@@ -60,8 +60,9 @@ NodeRanks NodesOf(const std::vector<int>& node_of_rank) {
   return GroupByNode(ranks, node_of_rank);
 }
 
-absl::Status AverageInBuckets(TwoStageAllReduce* all_reduce, const TwoStageAllReduce::Round& round,
-                              size_t tensors_per_bucket, Buffer values) {
+absl::Status AverageInBuckets(QuantizedAllReduce* all_reduce,
+                              const QuantizedAllReduce::Round& round, size_t tensors_per_bucket,
+                              Buffer values) {
   int bucket = 0;
   int64_t offset = 0;
   for (size_t first = 0; first < kTensorSides.size(); first += tensors_per_bucket) {
@@ -81,7 +82,7 @@ std::vector<Values> Means(const std::vector<int>& node_of_rank, size_t tensors_p
   threads.set_name("threads");
   const auto backend = Registry<Backend>::Global().Create(threads, {workers, 1, workers}).value();
   const absl::Status status = backend->Run([&](Communicator* comm) -> absl::Status {
-    TwoStageAllReduce all_reduce(comm, NodesOf(node_of_rank), {&Codec(), nullptr, kSeed});
+    QuantizedAllReduce all_reduce(comm, NodesOf(node_of_rank), {&Codec(), nullptr, kSeed});
     Values& values = means[comm->rank()];
     for (int64_t step = 0; step <= kLastStep; ++step) {
       values = ValuesOfWorker(comm->rank());
@@ -98,16 +99,16 @@ std::vector<Values> Means(const std::vector<int>& node_of_rank, size_t tensors_p
 // The same on whole vectors, without any message.
 Values SerialMean(const std::vector<int>& node_of_rank) {
   const std::vector<FlatMatrix> tensors = TensorsFrom(0, kTensorSides.size());
-  const auto signs = [](int stage) {
-    return StreamKey(kSeed, Purpose::kCompression, stage, kLastStep);
+  const auto signs = [](int encoding) {
+    return StreamKey(kSeed, Purpose::kCompression, encoding, kLastStep);
   };
   const BlockLayout layout(&Codec(), tensors, DType::kF32);
   const std::vector<BlockRun> runs = layout.RunsIn({0, layout.bytes()});
   Values mean = ValuesOfWorker(0);
   std::vector<Arena> messages;
-  const auto encoded_mean = [&](int stage) {
+  const auto encoded_mean = [&](int encoding) {
     const Buffer message = messages.emplace_back(BufferOf(mean).count, DType::kByte).buffer();
-    Codec().EncodeBlocks(runs, BufferOf(mean), signs(stage), message);
+    Codec().EncodeBlocks(runs, BufferOf(mean), signs(encoding), message);
     return message;
   };
   std::vector<Source> of_nodes;
@@ -132,7 +133,7 @@ const std::vector<std::vector<int>> kClusters = {
     {0, 1, 2, 3}, {0, 1, 2, 0, 1, 2}, {0, 0, 1, 2, 2, 2, 1}, {0, 1, 1, 1, 1, 1, 2, 2, 3},
 };
 
-TEST(TwoStageAllReduce, AllWorkersGetTheBitsOfTheSerialRuleWithAnyBuckets) {
+TEST(QuantizedAllReduce, AllWorkersGetTheBitsOfTheSerialRuleWithAnyBuckets) {
   for (const std::vector<int>& cluster : kClusters) {
     const Values expected = SerialMean(cluster);
     for (const size_t tensors_per_bucket : {1, 3, 8}) {
@@ -143,7 +144,7 @@ TEST(TwoStageAllReduce, AllWorkersGetTheBitsOfTheSerialRuleWithAnyBuckets) {
   }
 }
 
-TEST(TwoStageAllReduce, EachStageAddsTheErrorOfOneMessage) {
+TEST(QuantizedAllReduce, EachEncodingAddsTheErrorOfOneMessage) {
   for (const std::vector<int>& cluster : kClusters) {
     Values exact(ValuesOfWorker(0).size());
     for (int rank = 0; rank < static_cast<int>(cluster.size()); ++rank) {
@@ -152,12 +153,12 @@ TEST(TwoStageAllReduce, EachStageAddsTheErrorOfOneMessage) {
     }
     Values mean = Means(cluster, 3)[0];
     const double error = ops::SquaredDistance(BufferOf(mean), BufferOf(exact));
-    const int stages = NodesOf(cluster).size() == 2 ? 1 : 2;
-    EXPECT_NEAR(error / ops::Dot(BufferOf(exact), BufferOf(exact)), 0.012 * stages, 0.002);
+    const int encodings = NodesOf(cluster).size() == 2 ? 1 : 2;
+    EXPECT_NEAR(error / ops::Dot(BufferOf(exact), BufferOf(exact)), 0.012 * encodings, 0.002);
   }
 }
 
-TEST(TwoStageAllReduce, WhatANodeSendsDoesNotGrowWithTheNodes) {
+TEST(QuantizedAllReduce, WhatANodeSendsDoesNotGrowWithTheNodes) {
   const BlockLayout layout(&Codec(), {{0, int64_t{128} * 60, int64_t{128} * 128}}, DType::kF32);
   for (const int count : {2, 3, 16, 64}) {
     std::vector<int> node_of_rank;
@@ -167,10 +168,10 @@ TEST(TwoStageAllReduce, WhatANodeSendsDoesNotGrowWithTheNodes) {
     const NodeRanks nodes = NodesOf(node_of_rank);
     for (const std::vector<int>& node : nodes) {
       for (const int rank : node) {
-        const TwoStagePlan plan = PlanTwoStages(nodes, rank, layout);
+        const QuantizedPlan plan = PlanQuantized(nodes, rank, layout);
         int64_t sent = 0;
-        for (const auto& send : plan.first_stage.sends) sent += send.bytes.count;
-        for (const auto& send : plan.second_stage.sends) sent += send.bytes.count;
+        for (const auto& send : plan.reduce_scatter.sends) sent += send.bytes.count;
+        for (const auto& send : plan.all_gather.sends) sent += send.bytes.count;
         EXPECT_EQ(sent * static_cast<int64_t>(node.size()),
                   2 * layout.bytes() * (count - 1) / count);
       }
