@@ -48,6 +48,9 @@ inline std::vector<double> NumbersOf(const AdamStep& step) {
   return {step.beta1, step.beta2, step.eps, step.shrink, step.l2, step.step_size, step.root_second};
 }
 
+// Undoes NumbersOf.
+inline AdamStep AdamStepOf(const double* n) { return {n[0], n[1], n[2], n[3], n[4], n[5], n[6]}; }
+
 // Returns the constants of a resolved config that has these fields.
 template <typename Config>
 AdamConstants AdamConstantsOf(const Config& config, bool decoupled) {

@@ -51,17 +51,16 @@ class FusedOptimizer : public Optimizer {
   absl::Status VisitState(StateVisitor* visitor) final;
 
   // These three are for a caller that keeps the state and counts the steps, as a torch optimizer
-  // does. They need no Start. RuleNumbers is for an optimizer that needs_no_kernels.
+  // does. They need no Start, and an optimizer that needs_no_kernels.
   void BeginStepNumber(int64_t step) {
     step_ = step - 1;
     BeginStep();
   }
-  void UpdateWithState(const ops::FusedPass& pass, double lr, double weight_decay) {
-    RunPass(pass, lr, weight_decay);
-  }
   std::vector<double> RuleNumbers(double lr, double weight_decay) const {
     return RuleOf(lr, weight_decay).value_or(NamedRule{}).numbers;
   }
+  // Does what a script's kernel does with the `numbers` of any optimizer of this rule.
+  virtual void RunRuleOnHost(const ops::FusedPass& /*pass*/, const double* /*numbers*/) const {}
 
  protected:
   struct Settings {
@@ -98,7 +97,7 @@ class FusedOptimizer : public Optimizer {
   // Returns whether RunPass shrinks x by its weight decay, and does not add that to the gradient.
   virtual bool decouples_decay() const { return false; }
 
-  // Returns what RunPass does, if python/starling/_base/gpu/_update_rules.py has it too.
+  // Returns what RunPass does, if a script has a kernel for it (core/device/cuda/list_rules.cuh).
   virtual std::optional<NamedRule> RuleOf(double /*lr*/, double /*weight_decay*/) const {
     return std::nullopt;
   }

@@ -80,6 +80,28 @@ class KernelsTest(unittest.TestCase):
             self.assertTrue(torch.equal(gradient, first_gradient))
             self.assertGreater(float((x - first_x).double().abs().mean()), 0.1)
 
+    def test_adam_and_sgd_take_the_steps_of_torch(self):
+        adam = torch.optim.AdamW, {"lr": 0.1, "weight_decay": 0.1}, 2
+        nesterov = torch.optim.SGD, {"lr": 0.1, "momentum": 0.9, "nesterov": True}, 1
+        plain = torch.optim.SGD, {"lr": 0.1, "weight_decay": 0.1}, 0
+        for rule, numbers, (kind, settings, states) in (
+            ("adam", [0.9, 0.999, 1e-8, 0.99, 0, 1, 1000**0.5], adam),
+            ("sgd", [0.1, 0, 0.9, 1], nesterov),
+            ("sgd", [0.1, 0.1, 0, 0], plain),
+        ):
+            x, gradient = vectors(torch.float64, torch.float64)
+            expected = x.clone()
+            expected.grad = gradient
+            kind([expected], **settings).step()
+            row = x, gradient, *(torch.zeros_like(x) for _ in range(states))
+            with as_on_gpu():
+                _list_kernels.optimizer_step(rule, numbers, [row])
+            torch.testing.assert_close(x, expected)
+
+    def test_a_rule_refuses_another_number_of_states(self):
+        with as_on_gpu(), self.assertRaisesRegex(RuntimeError, "another number of states"):
+            _list_kernels.optimizer_step("sgd", [0.1, 0, 0.9, 0], [vectors(*TYPES[:2])])
+
     def test_the_drivers_version_is_read(self):
         with as_on_gpu():
             self.assertEqual(_kernel_library.driver_version(), "13.0")

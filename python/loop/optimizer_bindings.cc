@@ -29,13 +29,6 @@ namespace py = pybind11;
 // The number of elements, and the addresses of x, the gradient and the states.
 using HostTensor = std::pair<int64_t, std::vector<uintptr_t>>;
 
-// A step's number, from 1 on, with its learning rate and its weight decay.
-struct StepSettings {
-  int64_t step;
-  double lr;
-  double weight_decay;
-};
-
 class ScriptRule {
  public:
   // `text` is a config with only the field `optimizer`.
@@ -50,15 +43,14 @@ class ScriptRule {
     }
   }
 
-  std::vector<double> Numbers(const StepSettings& settings) {
-    fused_->BeginStepNumber(settings.step);
-    return fused_->RuleNumbers(settings.lr, settings.weight_decay);
+  // Returns the rule's numbers for a step, which counts from 1.
+  std::vector<double> Numbers(int64_t step, double lr, double weight_decay) {
+    fused_->BeginStepNumber(step);
+    return fused_->RuleNumbers(lr, weight_decay);
   }
 
-  // It keeps the GIL, because optimizers in other threads may share this object.
-  void RunOnHost(const StepSettings& settings, const std::vector<HostTensor>& tensors,
-                 bool is_float64, int threads) {
-    fused_->BeginStepNumber(settings.step);
+  void RunOnHost(const std::vector<double>& numbers, const std::vector<HostTensor>& tensors,
+                 bool is_float64, int threads) const {
     const DType type = is_float64 ? DType::kF64 : DType::kF32;
     int64_t elements = 0;
     for (const HostTensor& tensor : tensors) elements += tensor.first;
@@ -72,20 +64,21 @@ class ScriptRule {
         const int64_t blocks = count / kTensorPadding;
         const int64_t begin = blocks * part / threads * kTensorPadding;
         const int64_t end = blocks * (part + 1) / threads * kTensorPadding;
-        Run(settings, buffers, {begin, end - begin});
-        if (part == threads - 1 && end < count) RunOnTail(settings, buffers, {end, count - end});
+        Run(numbers, buffers, {begin, end - begin});
+        if (part == threads - 1 && end < count) RunOnTail(numbers, buffers, {end, count - end});
       }
     });
   }
 
  private:
-  void Run(const StepSettings& settings, absl::Span<const Buffer> buffers, Range range) const {
+  void Run(absl::Span<const double> numbers, absl::Span<const Buffer> buffers, Range range) const {
     const ops::FusedPass pass{buffers[0], buffers[1], {}, {}, buffers.subspan(2), range};
-    fused_->UpdateWithState(pass, settings.lr, settings.weight_decay);
+    fused_->RunRuleOnHost(pass, numbers.data());
   }
 
   // A pass takes whole blocks, and torch's tensors have no padding.
-  void RunOnTail(const StepSettings& settings, absl::Span<const Buffer> buffers, Range tail) const {
+  void RunOnTail(absl::Span<const double> numbers, absl::Span<const Buffer> buffers,
+                 Range tail) const {
     std::vector<std::array<double, kTensorPadding>> memory(buffers.size());
     std::vector<Buffer> padded;
     padded.reserve(buffers.size());
@@ -94,7 +87,7 @@ class ScriptRule {
       std::memcpy(memory[i].data(), buffers[i].Slice(tail.offset, tail.count).data, bytes);
       padded.push_back({memory[i].data(), kTensorPadding, buffers[i].type, Place::kHost});
     }
-    Run(settings, padded, {0, kTensorPadding});
+    Run(numbers, padded, {0, kTensorPadding});
     for (size_t i = 0; i < buffers.size(); ++i) {
       if (i == 1) continue;  // The gradient has not changed.
       std::memcpy(buffers[i].Slice(tail.offset, tail.count).data, memory[i].data(), bytes);
@@ -124,14 +117,8 @@ STARLING_BINDINGS(module) {
   module.def("weighted_sum", &WeightedSumAt);
   py::class_<ScriptRule>(module, "OptimizerRule")
       .def(py::init<const std::string&>())
-      .def("numbers",
-           [](ScriptRule& rule, int64_t step, double lr, double weight_decay) {
-             return rule.Numbers({step, lr, weight_decay});
-           })
-      .def("run_on_host", [](ScriptRule& rule, int64_t step, double lr, double weight_decay,
-                             const std::vector<HostTensor>& tensors, bool is_float64, int threads) {
-        rule.RunOnHost({step, lr, weight_decay}, tensors, is_float64, threads);
-      });
+      .def("numbers", &ScriptRule::Numbers)
+      .def("run_on_host", &ScriptRule::RunOnHost);
 }
 
 }  // namespace starling

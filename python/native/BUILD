@@ -102,7 +102,10 @@ cc_library(
 
 KERNELS = {
     "accum_adam": "//optim/optimizers/accum_adam:script_accum_adam",
+    "adam": "//optim/optimizers/adam:script_adam",
     "codec": "//comm/compressors/tiled_hadamard:script_kernels",
+    "sgd": "//optim/optimizers/sgd:script_sgd",
+    "sign_sgd": "//optim/optimizers/sign_sgd:script_sign_sgd",
     "sums": "//core/device/cuda:script_sums",
 }
 

@@ -293,9 +293,7 @@ class OptimizerRule:
     def numbers(self, step: int, lr: float, weight_decay: float) -> list[float]: ...
     def run_on_host(
         self,
-        step: int,
-        lr: float,
-        weight_decay: float,
+        numbers: list[float],
         tensors: list[tuple[int, list[int]]],
         is_float64: bool,
         threads: int,

@@ -49,7 +49,7 @@ starling_library(
 cuda_kernels(
     name = "script_sums",
     srcs = ["script_sums.cu"],
-    hdrs = ["script_library.cuh", "tensor_lists.cuh"],
+    hdrs = ["list_rules.cuh", "script_library.cuh", "tensor_lists.cuh"],
     deps = [":launch_headers", "//core:buffer", "//core/device:elements"],
 )
 

@@ -56,14 +56,22 @@ class AccumAdam final : public FusedOptimizer {
  private:
   bool decouples_decay() const override { return constants_.decoupled; }
 
-  void RunPass(const ops::FusedPass& pass, double lr, double weight_decay) override {
-    const AccumAdamStep step{MakeAdamStep(constants_, correction_, lr, weight_decay),
-                             1.0 / static_cast<double>(window_)};
-    if (this->step() % window_ == 0) {
+  static void Run(const ops::FusedPass& pass, const AccumAdamStep& step, bool ends_window) {
+    if (ends_window) {
       AccumAdamCommitPass(pass, step);
     } else {
       AccumAdamPass(pass, step);
     }
+  }
+
+  void RunPass(const ops::FusedPass& pass, double lr, double weight_decay) override {
+    const AccumAdamStep step{MakeAdamStep(constants_, correction_, lr, weight_decay),
+                             1.0 / static_cast<double>(window_)};
+    Run(pass, step, this->step() % window_ == 0);
+  }
+
+  void RunRuleOnHost(const ops::FusedPass& pass, const double* numbers) const override {
+    Run(pass, AccumAdamStepOf(numbers), EndsWindow(numbers));
   }
 
   std::optional<NamedRule> RuleOf(double lr, double weight_decay) const override {

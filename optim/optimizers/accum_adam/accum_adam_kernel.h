@@ -12,6 +12,10 @@ struct AccumAdamStep {
   double share;  // the weight of this gradient in the window's mean, which is 1 / window
 };
 
+// These two take the numbers of AccumAdam::RuleOf.
+inline AccumAdamStep AccumAdamStepOf(const double* n) { return {AdamStepOf(n), n[7]}; }
+inline bool EndsWindow(const double* n) { return n[8] != 0; }
+
 // The pass of a step inside a window. Its states are b, m and v, of which it writes b only.
 STARLING_DECLARE_FUSED_PASS(AccumAdamPass, AccumAdamStep);
 

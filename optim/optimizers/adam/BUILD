@@ -1,4 +1,5 @@
 load("//core:plugin.bzl", "plugin_library")
+load("//third_party/cuda:cuda_library.bzl", "cuda_kernels")
 
 # Registers "adam" and "adamw".
 plugin_library(
@@ -11,5 +12,17 @@ plugin_library(
         "//core/ops:fused_pass",
         "//optim/optimizers:adam_rule",
         "//optim/optimizers:fused_optimizer",
+    ],
+)
+
+cuda_kernels(
+    name = "script_adam",
+    srcs = ["script_adam.cu"],
+    hdrs = ["adam_kernel.h", "adam_rule-inl.h"],
+    visibility = ["//python/native:__pkg__"],
+    deps = [
+        "//core/device/cuda:script_sums",
+        "//core/ops:fused_pass",
+        "//optim/optimizers:adam_rule",
     ],
 )

@@ -52,6 +52,10 @@ class Adam final : public FusedOptimizer {
     AdamPass(pass, MakeAdamStep(constants_, correction_, lr, weight_decay));
   }
 
+  void RunRuleOnHost(const ops::FusedPass& pass, const double* numbers) const override {
+    AdamPass(pass, AdamStepOf(numbers));
+  }
+
   std::optional<NamedRule> RuleOf(double lr, double weight_decay) const override {
     return NamedRule{"adam", NumbersOf(MakeAdamStep(constants_, correction_, lr, weight_decay))};
   }

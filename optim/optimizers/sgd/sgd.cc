@@ -46,13 +46,20 @@ class Sgd final : public FusedOptimizer {
     return {"momentum"};
   }
 
-  void RunPass(const ops::FusedPass& pass, double lr, double weight_decay) override {
-    const SgdStep step{lr, weight_decay, momentum_, nesterov_};
-    if (is_plain()) {
+  static void Run(const ops::FusedPass& pass, const SgdStep& step) {
+    if (step.momentum == 0) {
       SgdPass(pass, step);
     } else {
       SgdMomentumPass(pass, step);
     }
+  }
+
+  void RunPass(const ops::FusedPass& pass, double lr, double weight_decay) override {
+    Run(pass, {lr, weight_decay, momentum_, nesterov_});
+  }
+
+  void RunRuleOnHost(const ops::FusedPass& pass, const double* numbers) const override {
+    Run(pass, SgdStepOf(numbers));
   }
 
   std::optional<NamedRule> RuleOf(double lr, double weight_decay) const override {

@@ -11,6 +11,9 @@ struct SgdStep {
   bool nesterov;
 };
 
+// Takes the numbers of Sgd::RuleOf.
+inline SgdStep SgdStepOf(const double* n) { return {n[0], n[1], n[2], n[3] != 0}; }
+
 // The pass without momentum. It has no state.
 STARLING_DECLARE_FUSED_PASS(SgdPass, SgdStep);
 

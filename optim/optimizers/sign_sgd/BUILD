@@ -1,4 +1,5 @@
 load("//core:plugin.bzl", "plugin_library")
+load("//third_party/cuda:cuda_library.bzl", "cuda_kernels")
 
 plugin_library(
     name = "sign_sgd",
@@ -14,4 +15,15 @@ plugin_library(
         "//optim/testing:optimizer_conformance",
     ],
     deps = ["//core/ops:fused_pass", "//optim/optimizers:fused_optimizer"],
+)
+
+cuda_kernels(
+    name = "script_sign_sgd",
+    srcs = ["script_sign_sgd.cu"],
+    hdrs = ["sign_sgd_kernel.h", "sign_sgd_rule-inl.h"],
+    visibility = ["//python/native:__pkg__"],
+    deps = [
+        "//core/device/cuda:script_sums",
+        "//core/ops:fused_pass",
+    ],
 )

@@ -38,13 +38,20 @@ class SignSgd final : public FusedOptimizer {
 
   bool decouples_decay() const override { return true; }
 
-  void RunPass(const ops::FusedPass& pass, double lr, double weight_decay) override {
-    const SignSgdStep step{lr, weight_decay, momentum_};
-    if (momentum_ > 0) {
+  static void Run(const ops::FusedPass& pass, const SignSgdStep& step) {
+    if (step.momentum > 0) {
       SignSgdMomentumPass(pass, step);
     } else {
       SignSgdPass(pass, step);
     }
+  }
+
+  void RunPass(const ops::FusedPass& pass, double lr, double weight_decay) override {
+    Run(pass, {lr, weight_decay, momentum_});
+  }
+
+  void RunRuleOnHost(const ops::FusedPass& pass, const double* numbers) const override {
+    Run(pass, SignSgdStepOf(numbers));
   }
 
   std::optional<NamedRule> RuleOf(double lr, double weight_decay) const override {

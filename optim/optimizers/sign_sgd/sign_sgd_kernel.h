@@ -10,6 +10,9 @@ struct SignSgdStep {
   double lr, weight_decay, momentum;
 };
 
+// Takes the numbers of SignSgd::RuleOf.
+inline SignSgdStep SignSgdStepOf(const double* n) { return {n[0], n[1], n[2]}; }
+
 // The pass without momentum. It has no state.
 STARLING_DECLARE_FUSED_PASS(SignSgdPass, SignSgdStep);
 

@@ -12,15 +12,7 @@ from typing import Any, NamedTuple
 import torch
 
 from starling._base._errors import ConfigError, RunError
-from starling._base.gpu import (
-    _batches,
-    _compressors,
-    _constants,
-    _list_kernels,
-    _progress_dots,
-    _rows,
-    _update_rules,
-)
+from starling._base.gpu import _batches, _compressors, _constants, _list_kernels, _progress_dots, _rows
 
 # Address, number of elements, and their type.
 Buffer = tuple[int, int, str]
@@ -328,9 +320,8 @@ def run(name: str, numbers: list[float], buffers: list[Buffer]) -> float:
     operation, _, compressor = name.partition(" ")
     if compressor:
         return _compressors.run(operation, compressor, numbers, tensors)
-    if name in _update_rules.RULES:
-        for parts in _chunks(*tensors):
-            _update_rules.RULES[name](numbers, *parts)
+    if name in _list_kernels.RULES:
+        _list_kernels.optimizer_step(name, numbers, [tensors])
         return 0.0
     if name not in _OPERATIONS:
         raise RunError(f"the algorithm uses the operation {name}, which needs the model on the CPU")

@@ -52,10 +52,24 @@ def _accum_adam(vectors: torch.Tensor) -> list[torch.Tensor]:
     return [vectors, second_moments]
 
 
+def _other_rules(vectors: torch.Tensor) -> list[torch.Tensor]:
+    x, gradient, mean, squares = vectors
+    for rule, numbers, states in (
+        ("adam", [0.9, 0.99, 1e-3, 0.99, 0.1, 0.2, 3], [mean, squares.abs_()]),
+        ("sgd", [0.1, 0.1, 0, 0], []),
+        ("sgd", [0.1, 0.1, 0.9, 1], [mean]),
+        ("sign_sgd", [0.1, 0.1, 0], []),
+        ("sign_sgd", [0.1, 0.1, 0.9], [mean]),
+    ):
+        _list_kernels.optimizer_step(rule, numbers, [(x, gradient, *states)])
+    return [vectors]
+
+
 CASES: dict[str, _Case] = {
     _kernels.COMPRESSOR: _codec,
     "weighted sums": _weighted_sums,
     "AccumAdamW": _accum_adam,
+    "the other optimizers": _other_rules,
 }
 
 

@@ -1,4 +1,4 @@
-"""Weighted sums and AccumAdamW's step for lists of tensors, on the host or in few launches.
+"""Weighted sums and optimizers' steps for lists of tensors, on the host or in few launches.
 
 All tensors of a call are contiguous and lie on one device. They are computed in float64 if the
 first result has that type, and otherwise in float32. The host and a GPU give the same bits.
@@ -16,6 +16,13 @@ from starling._base import _config
 from starling._base._errors import RunError
 from starling._base.gpu._kernel_library import TYPES, array, launch, operator
 
+# The optimizers' rules, with their functions in the library.
+RULES = {
+    "accum_adam": "StarlingAccumAdam",
+    "adam": "StarlingAdam",
+    "sgd": "StarlingSgd",
+    "sign_sgd": "StarlingSignSgd",
+}
 _MOST_TERMS = 128  # as in core/device/cuda/script_sums.cu
 _Row = Sequence[torch.Tensor]  # the operands for one tensor
 
@@ -87,25 +94,6 @@ def weighted_sums(
         _weighted_sums([tensor for term in terms for tensor in term], [*outs], [*weights])
 
 
-class AccumAdamStep(NamedTuple):
-    """The settings of one step, whose number counts from 1."""
-
-    beta1: float
-    beta2: float
-    eps: float
-    window: float
-    number: float
-    lr: float
-    weight_decay: float
-
-
-@functools.lru_cache(maxsize=16)
-def _rule(beta1: float, beta2: float, eps: float, window: float) -> _engine.OptimizerRule:
-    config = {"beta1": beta1, "beta2": beta2, "eps": eps, "window": int(window)}
-    optimizer = {"name": "accum_adamw", "config": config}
-    return _engine.OptimizerRule(_config.text({"optimizer": optimizer}))
-
-
 def _rows_of_step(gradients: list[torch.Tensor], updated: list[torch.Tensor]) -> list[_Row]:
     count = len(gradients)
     x, *states = (updated[first : first + count] for first in range(0, len(updated), count))
@@ -113,24 +101,25 @@ def _rows_of_step(gradients: list[torch.Tensor], updated: list[torch.Tensor]) ->
 
 
 def _step_on_gpu(
-    gradients: list[torch.Tensor], updated: list[torch.Tensor], settings: list[float]
+    gradients: list[torch.Tensor], updated: list[torch.Tensor], rule: str, numbers: list[float]
 ) -> None:
-    *constants, number, lr, weight_decay = settings
-    numbers = _rule(*constants).numbers(int(number), lr, weight_decay)
-    _launch_on_rows("StarlingAccumAdam", _rows_of_step(gradients, updated), numbers)
+    _launch_on_rows(RULES[rule], _rows_of_step(gradients, updated), numbers)
+
+
+@functools.lru_cache(maxsize=16)
+def _optimizer(name: str, **config: float) -> _engine.OptimizerRule:
+    return _engine.OptimizerRule(_config.text({"optimizer": {"name": name, "config": config}}))
 
 
 def _step_on_host(
-    gradients: list[torch.Tensor], updated: list[torch.Tensor], settings: list[float]
+    gradients: list[torch.Tensor], updated: list[torch.Tensor], rule: str, numbers: list[float]
 ) -> None:
-    *constants, number, lr, weight_decay = settings
     dtype = torch.promote_types(updated[0].dtype, torch.float32)
 
     def run(rows: list[_Row]) -> None:
         tensors = [(row[0].numel(), [*map(torch.Tensor.data_ptr, row)]) for row in rows]
-        _rule(*constants).run_on_host(
-            int(number), lr, weight_decay, tensors, dtype == torch.float64, torch.get_num_threads()
-        )
+        is_float64 = dtype == torch.float64
+        _optimizer(rule).run_on_host(numbers, tensors, is_float64, torch.get_num_threads())
 
     rows = _rows_of_step(gradients, updated)
     if {one.dtype for one in (*gradients, *updated)} == {dtype}:
@@ -143,17 +132,39 @@ def _step_on_host(
             row[index].copy_(wide[index])
 
 
-_accum_adam = operator(
-    "accum_adam",
-    "Tensor[] gradients, Tensor(a!)[] updated, float[] settings",
+_optimizer_step = operator(
+    "optimizer_step",
+    "Tensor[] gradients, Tensor(a!)[] updated, str rule, float[] numbers",
     _step_on_host,
     _step_on_gpu,
 )
 
 
-def accum_adam(step: AccumAdamStep, rows: Sequence[_Row]) -> None:
-    """Each row has a parameter, its gradient, and the states b, m and v."""
+def optimizer_step(rule: str, numbers: list[float], rows: Sequence[_Row]) -> None:
+    """Runs one of `RULES` with the numbers of its RuleOf in optim/optimizers.
+
+    Each row has a parameter, its gradient, and the rule's states.
+    """
     x, gradients, *states = zip(*rows, strict=True)
     updated = [tensor for column in (x, *states) for tensor in column]
     # The dispatcher would take as long for a tensor as the host's step for a small one.
-    (_accum_adam if x[0].is_cuda else _step_on_host)([*gradients], updated, [*map(float, step)])
+    (_optimizer_step if x[0].is_cuda else _step_on_host)([*gradients], updated, rule, numbers)
+
+
+class AccumAdamStep(NamedTuple):
+    """The settings of one step, whose number counts from 1."""
+
+    beta1: float
+    beta2: float
+    eps: float
+    window: float
+    number: float
+    lr: float
+    weight_decay: float
+
+
+def accum_adam(step: AccumAdamStep, rows: Sequence[_Row]) -> None:
+    """Makes AccumAdamW's step. Its states are b, m and v."""
+    beta1, beta2, eps, window, number, lr, weight_decay = map(float, step)
+    optimizer = _optimizer("accum_adamw", beta1=beta1, beta2=beta2, eps=eps, window=int(window))
+    optimizer_step("accum_adam", optimizer.numbers(int(number), lr, weight_decay), rows)
