@@ -1,5 +1,6 @@
 """The ways to train that the benchmark compares, with the settings that each is given."""
 
+import functools
 import itertools
 from collections.abc import Callable
 from typing import Any, NamedTuple
@@ -10,7 +11,7 @@ from torch.distributed.algorithms.ddp_comm_hooks.default_hooks import bf16_compr
 from torch.distributed.algorithms.ddp_comm_hooks.powerSGD_hook import PowerSGDState, powerSGD_hook
 from torch.nn.parallel import DistributedDataParallel
 
-from tests.peers.link_speed import torchft_arm
+from tests.peers.link_speed import llama, torchft_arm
 from tests.peers.link_speed.results import ALONE, AUTO, SITES, TORCHFT
 from tests.peers.link_speed.worker import Worker
 from tests.peers.payoff.sites import site_folder
@@ -37,6 +38,8 @@ def _train_alone(worker: Worker) -> None:
 def _train_auto_in_one_job(worker: Worker) -> None:
     """Changes only the wrapper of a DDP script, so auto does not know the run's length."""
     worker.settings = {"method": "auto", "loop": "range(steps)"}
+    if isinstance(worker.task, llama.ShardedLlama):
+        llama.shard(worker.net)
     model = starling.DataParallel(worker.net, method="auto")
     worker.train(model, worker.new_optimizer(model.parameters()))
     _finish_auto(worker, model)
@@ -88,6 +91,12 @@ def _train_ddp_in_bfloat16(worker: Worker) -> None:
     worker.train(model, worker.new_optimizer(model.parameters()))
 
 
+def _train_hsdp(worker: Worker, reduce_dtype: torch.dtype) -> None:
+    worker.settings = {"reduce_dtype": str(reduce_dtype), "reshard_after_forward": False}
+    llama.shard(worker.net, reduce_dtype)
+    worker.train(worker.net, worker.new_optimizer(worker.net.parameters()))
+
+
 def _train_powersgd(worker: Worker) -> None:
     worker.settings = {**_DDP_IN_ONE_BUCKET, **_POWERSGD}
     model = DistributedDataParallel(worker.net, **_DDP_IN_ONE_BUCKET)
@@ -128,7 +137,12 @@ class Arm(NamedTuple):
     has_batch_policy: bool = False
 
 
+SHARDED_PEERS = {
+    name: Arm(functools.partial(_train_hsdp, reduce_dtype=dtype), models, has_batch_policy=True)
+    for name, dtype, models in [("hsdp", torch.float32, 1), ("hsdp_bf16", torch.bfloat16, 0.5)]
+}
 CLUSTER_PEERS = {
+    **SHARDED_PEERS,
     "ddp_defaults": Arm(_train_ddp_with_defaults, models_per_step=1),
     "ddp": Arm(_train_ddp, models_per_step=1, has_batch_policy=True),
     "ddp_bf16": Arm(_train_ddp_in_bfloat16, models_per_step=0.5, has_batch_policy=True),

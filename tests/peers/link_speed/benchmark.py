@@ -7,7 +7,8 @@ after a change to Starling. A run that fails or hangs is recorded, and gets thre
 tests.peers.link_speed.report prints the tables and draws the figure.
 
 The task `translation` is held out, and must stay out of all fits of auto's tables and of the
-recipes' constants. Profile and tune with --task=gpt.
+recipes' constants. Profile and tune with --task=gpt. The task `llama` is held out too. With it, auto
+and its peers are HSDP, and only the cluster is measured.
 
 Each worker has one core. Compute, compression and Starling's encryption between sites are real. A
 link is named by the steps in which it sends the float32 model, and loses no packets by chance.
@@ -43,15 +44,16 @@ import sys
 from pathlib import Path
 
 from tests.peers.link_speed import launcher, machine, two_hosts
-from tests.peers.link_speed.arms import ARMS
-from tests.peers.link_speed.results import ALONE, LINKS, Json, Outcome, Results, Run
+from tests.peers.link_speed.arms import ARMS, SHARDED_PEERS
+from tests.peers.link_speed.llama import ShardedLlama
+from tests.peers.link_speed.results import ALONE, AUTO, CLUSTER, LINKS, Json, Outcome, Results, Run
 from tests.peers.link_speed.schedule import Batch, Schedule, Selection, expected_seconds
 from tests.peers.link_speed.translation import Translation
 from tests.peers.payoff.sites import RunFailed
 from tests.peers.payoff.tasks import Larger, add_data_flag
 from tests.peers.payoff.training import Task, configure_torch
 
-_TASKS = {"translation": Translation, "gpt": Larger}
+_TASKS = {"translation": Translation, "gpt": Larger, "llama": ShardedLlama}
 _LEAST_STEPS = 24  # One worker's shortest run must outlast its start.
 _CALIBRATION_STEPS = 200
 _LINK_CALIBRATION_STEPS = 30
@@ -183,14 +185,22 @@ def _parse_arguments() -> argparse.Namespace:
     add = parser.add_argument
     add("--results", type=Path, required=True, help="a file of JSON lines")
     add("--task", choices=_TASKS, default="translation")
-    add("--arms", nargs="+", choices=ARMS, default=list(ARMS))
-    add("--links", nargs="+", type=float, choices=links, default=links)
+    add("--arms", nargs="+", choices=ARMS, help="by default all of the task's")
+    add("--links", nargs="+", type=float, choices=links, help="by default all of the task's")
     add("--seeds", nargs="+", type=int, default=[1, 2, 3])
     add("--steps", type=int, default=1400, help="of two workers")
     add("--lr", type=float, help="one worker's learning rate, which is then not tuned")
     args = parser.parse_args()
     if args.steps < _LEAST_STEPS:
         parser.error(f"--steps must be at least {_LEAST_STEPS}")
+    arms = [arm for arm in ARMS if arm not in SHARDED_PEERS]
+    if args.task == "llama":
+        arms = [ALONE, AUTO, *SHARDED_PEERS]
+        links = [link.send_steps for link in LINKS if link.layout == CLUSTER]
+    args.arms = args.arms or arms
+    args.links = args.links or links
+    if others := {*args.arms, *args.links} - {*arms, *links}:
+        parser.error(f"the task {args.task} does not have {', '.join(sorted(map(str, others)))}")
     return args
 
 

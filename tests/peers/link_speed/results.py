@@ -18,6 +18,8 @@ LABELS = {
     "ddp_defaults": "DDP, defaults",
     "ddp": "DDP, tuned",
     "ddp_bf16": "DDP, bfloat16 hook",
+    "hsdp": "HSDP, float32",
+    "hsdp_bf16": "HSDP, bfloat16",
     "powersgd": "DDP, PowerSGD",
     "decent_dp": "Decent-DP",
     "gossip": "Starling, gossip with AccumAdam",
