@@ -1,5 +1,6 @@
 """A script's checkpoints in each stage of method="auto", and under gossip, open whole."""
 
+import dataclasses
 import functools
 import itertools
 import os
@@ -61,10 +62,15 @@ def assert_replays(cases: Any, folder: Path, name: str, stored: dict[str, Any]) 
     assert_as_stored({name: comparable(found, case)}, {name: comparable(stored, case)}, folder)
 
 
+def drop_engine_state(end: dict[str, Any]) -> None:
+    """Under the hook no engine runs, whose only entry was the largest learning rate so far."""
+    assert end["at_checkpoint"]["method"].pop().keys() <= {"lr_max"}
+
+
 def comparable(end: dict[str, Any], case: Any) -> dict[str, Any]:
     """Leaves out in what torch's own DDP differs from the all-reduce that has stored the run."""
-    if is_ddp(case):  # No engine runs, whose only entry was the largest learning rate so far.
-        assert end["at_checkpoint"]["method"].pop().keys() <= {"lr_max"}
+    if is_ddp(case):
+        drop_engine_state(end)
     # Until its next forward pass, DDP leaves each process its own last update of the buffers.
     is_source = dist.get_rank() == 0 if is_ddp(case) else os.environ["LOCAL_RANK"] == "0"
     if case.recipes and not case.group and not is_source:
@@ -90,10 +96,16 @@ def check_cases(folder: Path, cases: Any) -> None:
 
 def check_quantized_cases(folder: Path, cases: Any) -> None:
     """A replay of all-reduce takes the compressor that has run, and a resume today's."""
+    # The release has kept the two nodes of the first case, also where a later one names four.
+    by_name = {name: dataclasses.replace(case, nodes=None) for name, case in cases.by_name.items()}
+    cases = dataclasses.replace(cases, by_name=by_name)
     ends = torch.load(folder / f"ends.{dist.get_rank()}.pt")
     for name, case in cases.by_name.items():
         found = cases.resume(folder, name)
         wanted = ends["resumed"][name]
+        if case.method == QUANTIZED and case.inside == "fsdp2":
+            drop_engine_state(found)
+            drop_engine_state(wanted)
         assert_has_loaded(found, wanted, name)
         if has_local_steps(case) or QUANTIZED in (case.method, *case.recipes):
             assert_has_trained(found, wanted)

@@ -24,6 +24,15 @@ _NEED_NETWORK_NAMESPACE = (
 )
 
 
+def _arithmetic_of_archives() -> dict[str, str]:
+    """Returns variables under which torch rounds nearly as on AMD's processors.
+
+    Those have written the archives. MKL's kernels for Intel's let a long replay drift away.
+    """
+    is_intel = "GenuineIntel" in Path("/proc/cpuinfo").read_text()
+    return {"MKL_CBWR": "COMPATIBLE"} if is_intel else {}
+
+
 def test_files(tree: Path) -> list[str]:
     return sorted(test.name for test in (tree / FOLDER).glob("*_test.py"))
 
@@ -42,13 +51,17 @@ def run_files(
     """
     tests = [tree / FOLDER / name for name in names]
     on_referee = [test for test in tests if "\nimport gpus" in test.read_text()]
-    on_cpus = [test for test in tests if test not in on_referee]
+    stored = [test for test in tests if test.name.startswith("stored_") and test not in on_referee]
+    others = [test for test in tests if test not in on_referee + stored]
+    groups = [
+        (on_referee, [f"--referee={tree}/tools/referee"], variables),
+        (stored, [], {**variables, **_arithmetic_of_archives()}),
+        (others, [], variables),
+    ]
     with tempfile.TemporaryDirectory() as scratch:
         codes = [
-            subprocess.call(
-                [python, "-B", *_RUNNER, *flags, *more, *files], cwd=scratch, env=variables
-            )
-            for more, files in [([f"--referee={tree}/tools/referee"], on_referee), ([], on_cpus)]
+            subprocess.call([python, "-B", *_RUNNER, *flags, *more, *files], cwd=scratch, env=env)
+            for files, more, env in groups
             if files
         ]
     return not any(codes)
