@@ -7,8 +7,8 @@ after a change to Starling. A run that fails or hangs is recorded, and gets thre
 tests.peers.link_speed.report prints the tables and draws the figure.
 
 The task `translation` is held out, and must stay out of all fits of auto's tables and of the
-recipes' constants. Profile and tune with --task=gpt. The task `llama` is held out too. With it, auto
-and its peers are HSDP, and only the cluster is measured.
+recipes' constants. Profile and tune with --task=gpt. The task `llama` is held out too. With it,
+auto and its peers are HSDP, and only the cluster is measured.
 
 Each worker has one core. Compute, compression and Starling's encryption between sites are real. A
 link is named by the steps in which it sends the float32 model, and loses no packets by chance.

@@ -61,7 +61,7 @@ def put_back(stored: Path, sites: Any) -> None:
 
 
 def arithmetic() -> str:
-    """Names what decides the rounding of torch's kernels. MKL has its own for Intel's processors."""
+    """Names what decides the rounding of torch's kernels. MKL has its own for Intel's CPUs."""
     vendor = " of Intel" if "GenuineIntel" in Path("/proc/cpuinfo").read_text() else ""
     return f"torch {torch.__version__} with {torch.backends.cpu.get_cpu_capability()}{vendor}"
 

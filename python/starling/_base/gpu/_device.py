@@ -12,7 +12,14 @@ from typing import Any, NamedTuple
 import torch
 
 from starling._base._errors import ConfigError, RunError
-from starling._base.gpu import _batches, _compressors, _constants, _list_kernels, _progress_dots, _rows
+from starling._base.gpu import (
+    _batches,
+    _compressors,
+    _constants,
+    _list_kernels,
+    _progress_dots,
+    _rows,
+)
 
 # Address, number of elements, and their type.
 Buffer = tuple[int, int, str]
