@@ -40,7 +40,8 @@ HANDLES = {"OuterStateHandle", "SiteHandle", "TrainingHandle"}
 MOST_MEMBERS_OF_HANDLE = 22
 # These private names are Python's own.
 NOT_OF_TORCH = {"_getframe", "_make", "_replace"}
-# These words in strings name a folder, a class in old pickles, and the ends of a column and a file.
+# These words in strings name a folder, a class in old pickles, and the ends of a method, a column
+# and a file.
 NOT_ATTRIBUTES = {"_adam", "_native", "_BeforeForward", "_high", "_over_steps"}
 # The attributes that Starling adds to other objects begin with this.
 OUR_PREFIX = "_starling"
