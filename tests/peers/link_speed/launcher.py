@@ -10,6 +10,7 @@ from multiprocessing.synchronize import Barrier
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import torch
 import torch.distributed as dist
 
 from tests.peers.link_speed import core_probe, torchft_arm
@@ -105,6 +106,8 @@ def _outcome(reports: list[_WorkerReport], log: str = "", **details: object) -> 
 def _run_on_core(work: Callable[[int], object], rank: int) -> object:
     core = sorted(os.sched_getaffinity(0))[rank]
     os.sched_setaffinity(0, {core})
+    # After a fork torch rebuilds its thread pool, and aborts if autograd's threads race to do so.
+    torch.set_num_threads(1)
     return work(rank)
 
 
