@@ -15,6 +15,7 @@ import torch.distributed as dist
 
 from tests.peers.link_speed import core_probe, torchft_arm
 from tests.peers.link_speed.arms import ARMS
+from tests.peers.link_speed.llama import ShardedLlama
 from tests.peers.link_speed.results import AUTO, CLUSTER, SITES, TORCHFT, Json, Outcome, Run
 from tests.peers.link_speed.two_hosts import TwoHosts
 from tests.peers.link_speed.worker import Worker
@@ -58,11 +59,16 @@ def _join_job(rank: int) -> None:
     dist.init_process_group("gloo")
 
 
+def _has_batch_policy(worker: Worker) -> bool:
+    """Under HSDP auto sends through the script's own group, so all arms are started alike."""
+    return ARMS[worker.run.arm].has_batch_policy or isinstance(worker.task, ShardedLlama)
+
+
 def _prepare_host(worker: Worker) -> None:
     """Does the part of a launcher, which precedes the clock."""
     run = worker.run
     assert run.link is not None
-    if ARMS[run.arm].has_batch_policy:
+    if _has_batch_policy(worker):
         os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
     os.environ["GLOO_SOCKET_IFNAME"] = INTERFACE
     set_private_hostname(address(worker.rank))  # torchft tells its peers to connect to that name.
@@ -82,7 +88,7 @@ def _train(worker: Worker, both_ended: Barrier | None = None) -> _WorkerReport:
         both_ended.wait()  # The test would otherwise slow down this worker's last messages.
     has_loss = worker.rank == 0 and not worker.run.only_timed
     settings = worker.settings
-    if ARMS[worker.run.arm].has_batch_policy:
+    if worker.run.link is not None and _has_batch_policy(worker):
         settings = {**settings, "scheduling policy": "batch"}
     loss = worker.test_loss() if has_loss else None
     return _WorkerReport(
