@@ -29,6 +29,7 @@ from starling._cli.doctor import (
     _partner,
     _report,
     _site_run,
+    _step_speed,
     _sync_timing,
 )
 from starling._cli.doctor._loopback import Loopback
@@ -81,14 +82,26 @@ class SoundGpuTest(unittest.TestCase):
         self.assertLess(len(ended.pasted.splitlines()), 20)
 
     @on(1)
-    def test_the_kernels_are_timed_beside_torchs(self):
+    def test_the_kernels_and_whole_steps_are_timed(self):
         gpus.simulate_time()
-        with mock.patch.object(_kernel_speed, "_WIDTH", 64):
+        slow_rates = {"_GBIT_PER_SECOND": (0.1, 0.01)}  # The steps then wait for little else.
+        with (
+            mock.patch.object(_kernel_speed, "_WIDTH", 64),
+            mock.patch.multiple(
+                _step_speed, _WIDTH=512, _BATCH=(1, 2), _MOST_LAYERS=1, **slow_rates
+            ),
+            mock.patch.object(torch.cuda, "_sleep", lambda cycles: gpus.compute(cycles / 1e9)),
+        ):
             ended = doctor("--speed")
         self.assertEqual(ended.code, 0, ended.printed)
         self.assertNotIn("methods", ended.report)
-        self.assertEqual(len(ended.report["speeds"]), 8)
         self.assertRegex(ended.pasted, r"\nbfloat16 AccumAdamW, over fused AdamW: \d+\.\d\d\n")
+        self.assertEqual(len(ended.report["speeds"]), 14)
+        steps = [ratio for name, ratio in ended.report["speeds"].items() if "Gbit/s" in name]
+        # The difference of two rates is the time on the link, which follows the bits.
+        exact, bfloat16, quantized = (steps[3 + kind] - steps[kind] for kind in range(3))
+        self.assertAlmostEqual(32 * bfloat16 / exact, 16, delta=0.1)
+        self.assertAlmostEqual(32 * quantized / exact, 4.5, delta=0.5)
 
     @on(1)
     def test_a_kernel_that_differs_from_the_host_is_named_before_any_method(self):

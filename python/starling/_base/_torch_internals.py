@@ -76,6 +76,7 @@ _NEEDS = [
         "GradScaler's gradients stay scaled",
     ),
     ("torch.autograd:Variable._execution_engine", "queue_callback", _FAILS),
+    ("torch.cuda:", "_sleep", "`starling doctor --gpu --speed` will fail"),
     ("torch.distributed:ProcessGroup", f"_get_backend {ALL_GATHER_INTO_TENSOR}", _FAILS),
     ("torch.distributed:ProcessGroup", "_get_sequence_number_for_group", "collectives go unseen"),
     ("torch.distributed:ProcessGroup", "bound_device_id", "process_group= will fail"),
@@ -1002,6 +1003,11 @@ def around_gpu_synchronizations(
     for name in "_cuda_synchronize", "_accelerator_synchronizeDevice":
         if hasattr(torch._C, name):
             setattr(torch._C, name, enclosed(getattr(torch._C, name)))
+
+
+def spin_gpu(cycles: int) -> None:
+    """Holds up the current stream with a kernel of one thread."""
+    torch.cuda._sleep(cycles)
 
 
 def on_gpu_out_of_memory(observer: Callable[..., None]) -> None:

@@ -22,6 +22,7 @@ from starling._cli.doctor._kernel_speed import time_kernels
 from starling._cli.doctor._loopback import Loopback
 from starling._cli.doctor._method_checks import check_methods
 from starling._cli.doctor._report import Log, Report
+from starling._cli.doctor._step_speed import time_steps
 from starling._cli.doctor._sync_timing import time_synchronization
 from starling._loop._prediction import PlannedJob, predict
 
@@ -55,7 +56,7 @@ def _parser() -> argparse.ArgumentParser:
         metavar="CHECK",
         help=f'a check of method="auto" to run, in place of all: {", ".join(_auto_checks.NAMES)}',
     )
-    parser.add_argument("--speed", action="store_true", help="time the kernels beside torch's")
+    parser.add_argument("--speed", action="store_true", help="time the kernels and whole steps")
     _sync_estimate.add_flags(parser)
     return parser
 
@@ -67,7 +68,7 @@ def _check(report: Report, options: argparse.Namespace, device: torch.device, lo
     if report["kernels"]:  # Most of what follows would only be refused.
         return
     if options.speed:
-        report["speeds"] = time_kernels(device)
+        report["speeds"] = time_kernels(device) | dict(time_steps(device))
     runs_all = not (options.speed or options.method or options.check)
     if runs_all or options.method:
         check_methods(report, options.method or _method_recipes(), device, log)
@@ -124,6 +125,8 @@ def main(arguments: list[str]) -> int:
     is_single_process = "RANK" not in os.environ
     if predicts and not is_single_process:
         parser.error("a prediction needs one process; give the GPUs of a site as --site_gpus")
+    if options.speed and int(os.environ.get("WORLD_SIZE", 1)) > 1:
+        parser.error("--speed times one GPU, so start it without torchrun")
     try:
         _init_process_group(device, is_single_process)
         report["machine"] = _report.describe_machine(device)
