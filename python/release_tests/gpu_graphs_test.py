@@ -1,7 +1,9 @@
 """CUDA graphs, which the emulator replays on the addresses of their capture."""
 
 import os
+import threading
 import unittest
+from unittest import mock
 
 import gpus  # noqa: F401
 
@@ -11,6 +13,7 @@ import torch
 import torch.distributed as dist
 from apis import told
 from staged_jobs import flat_gradient, printed
+from starling._comm._stream_timeouts import StreamTimeoutMonitor
 from torch.nn.parallel import DistributedDataParallel
 from workers import assert_same, loss, net, on, train
 
@@ -84,8 +87,24 @@ class CapturedStepTest(unittest.TestCase):
                 replay, step = capture_step(model, optimizer, stream)
             for _ in range(3):
                 (replay if replays else step)()
+            model.close()  # It waits for the timed exchanges, among which no captured one may be.
             models.append(model)
         assert_same(*models, 0)
+
+    @on(2)
+    def test_the_thread_that_times_exchanges_may_ask_for_events_during_a_capture(self):
+        event, answered = torch.cuda.current_stream().record_event(), threading.Event()
+        oldest = StreamTimeoutMonitor._oldest
+
+        def ask(monitor):
+            event.query()
+            answered.set()
+            return oldest(monitor)
+
+        model, _ = started(net(), DILOCO)
+        with capturing(), mock.patch.object(StreamTimeoutMonitor, "_oldest", ask):
+            self.assertTrue(answered.wait(30))
+        model.close()
 
 
 class CapturedHookTest(unittest.TestCase):

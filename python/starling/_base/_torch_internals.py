@@ -7,6 +7,7 @@ python/release_tests/torch_internals_test.py shows that they still do what we us
 import collections
 import contextlib
 import copy
+import ctypes
 import datetime
 import functools
 import gc
@@ -640,6 +641,15 @@ def without_nccl_watchdog() -> Iterator[None]:
         for name in _WITHOUT_WATCHDOG:
             del os.environ[name]
         os.environ.update(before)
+
+
+def never_free_default_group() -> None:
+    """Lets the process exit after one of its NCCL groups has failed.
+
+    Such a failure makes the default group's monitor sleep for eight minutes, and the group's
+    destructor would wait for that thread.
+    """
+    ctypes.pythonapi.Py_IncRef(ctypes.py_object(default_group()))
 
 
 def call_of_thread(thread: int) -> tuple[str, "dist.ProcessGroup"] | None:

@@ -18,6 +18,7 @@ import torch.distributed as dist
 
 from starling._base import _torch_internals
 from starling._base._errors import RunError
+from starling._base.gpu import _capture
 from starling._comm._store import poll, with_timeout
 from starling._comm._watchdog import CommProgress, Wait
 
@@ -92,6 +93,8 @@ class StreamTimeoutMonitor:
     def wait_on_stream(self, work: "dist.Work", wait: Wait) -> None:
         """Makes the current stream wait for `work`."""
         work.wait()  # With a timeout it would poll.
+        if _capture.is_capturing(self._device):  # No event of a CUDA graph can be queried.
+            return
         # The work would count as complete once it has failed, while the stream is still held up.
         event = self._runtime.current_stream(self._device).record_event()
         self._entries.append(_TimedWait(event, wait, time.monotonic()))
@@ -101,7 +104,8 @@ class StreamTimeoutMonitor:
 
         A GPU may run the collectives of DDP or FSDP2 only after an earlier exchange has ended.
         """
-        self._watched = self._runtime.current_stream(self._device), in_flight
+        stream = self._runtime.current_stream(self._device)
+        self._watched = None if _capture.is_capturing(self._device) else (stream, in_flight)
 
     def wait_on_host(self, wait: Wait, has_ended: Callable[[], bool]) -> None:
         """Blocks the host until `has_ended`, under the same timeout."""
@@ -141,6 +145,7 @@ class StreamTimeoutMonitor:
             self.has_undefined_values = is_waiting
         groups = [group for group in self._groups if group not in aborted]
         aborted.update(groups)
+        _torch_internals.never_free_default_group()
         if is_waiting and len(self._progress.mesh.worker_ranks) > 1:
             with_timeout(lambda: self._progress.store.add(self._undefined_values_key))
         # In parallel, because NCCL's abort of one communicator may wait for another's kernel.
@@ -176,9 +181,9 @@ class StreamTimeoutMonitor:
 
     def _stalled(self) -> _TimedWait | None:
         """Returns a wait if neither the watched stream nor its exchange has moved in time."""
-        if self._watched is None:
+        if (watched := self._watched) is None:
             return None
-        stream, in_flight = self._watched
+        stream, in_flight = watched
         oldest = in_flight()
         if oldest is None:
             self._marker = None
@@ -193,6 +198,7 @@ class StreamTimeoutMonitor:
 
     def _run(self) -> None:
         self._runtime.set_device(self._device)
+        _capture.exempt_this_thread(self._device)
         while not (self._stop.wait(_TICK_SECONDS) or self.has_aborted):
             entry = self._oldest() or self._blocked or self._stalled()
             self._progress.set_wait(None if entry is None else entry.wait)

@@ -14,6 +14,7 @@ from torch.utils.hooks import RemovableHandle
 
 from starling._base import _torch_internals
 from starling._base._errors import ConfigError, RunError
+from starling._base.gpu import _capture
 from starling._comm._communicator import Call, Communicator
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._ddp import _equal_weights
@@ -22,7 +23,7 @@ from starling._ddp._hook import GradientHook
 from starling._ddp._hsdp_adapter import HsdpAdapter, replicated_units
 from starling._ddp._join import UnevenInputsHook
 from starling._method.engine._session import Session
-from starling._model import _cuda_graphs, _hooks
+from starling._model import _hooks
 from starling._model._parameters import ignored
 
 if TYPE_CHECKING:
@@ -157,7 +158,7 @@ class Replicas:
         self._before_passes = callback
 
     def _before_pass(self) -> None:
-        if self._hsdp is not None and _cuda_graphs.is_capturing(self.parameters[0].device):
+        if self._hsdp is not None and _capture.is_capturing(self.parameters[0].device):
             raise RunError(
                 "a CUDA graph is capturing HSDP's backward pass, and its replays would skip what "
                 "the host decides in each step; turn off the script's CUDA graphs"

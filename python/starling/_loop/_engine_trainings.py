@@ -379,8 +379,8 @@ def start_training(
         first.options, base.parameters.device, prepare, lambda: optimizer.param_groups
     )
     _training.make_way_for(session)
-    session.connect()
     _named_optimizer.check(session, first.all_optimizers())
+    session.connect()
     training_class = JointTraining if isinstance(optimizer, OptimizerSet) else Training
     training = training_class(session, first.regimes)
     if first.starts_from_mean and loaded is None:

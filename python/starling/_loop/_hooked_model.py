@@ -13,7 +13,7 @@ from starling._auto._regime_report import RegimeReport
 from starling._auto._report import print_message
 from starling._base import _torch_internals
 from starling._base._errors import ConfigError
-from starling._base.gpu import _device, _kernel_checks
+from starling._base.gpu import _capture, _device, _kernel_checks
 from starling._comm import _nodes
 from starling._comm._host_group import HostGroup
 from starling._ddp._compression_meter import Compression, CompressionMeter
@@ -24,7 +24,6 @@ from starling._ddp._quantized import RankPlacement, needs_exact_gradients, peers
 from starling._ddp._transport import GroupTransport
 from starling._loop._tuner import AllReduceTuner, AutoJob
 from starling._method.plan._regimes import Method, Regime
-from starling._model import _cuda_graphs
 from starling._model._hooks import not_compiled
 from starling._model._script_time import script_clock
 from starling._model._wrapper_optimizers import parameters_of
@@ -140,7 +139,7 @@ class HookedModel:
     def _before_pass(self) -> None:
         if not self._placements:
             self.connect()
-        if _cuda_graphs.is_capturing(self._device):
+        if _capture.is_capturing(self._device):
             self._stay_exact()
         if not self._may_quantize and self.current.method is Method.QUANTIZED:
             self._begin(Regime(self._passes, Method.EXACT))

@@ -25,7 +25,10 @@ _TORCH_LINES = {
 
 
 def check(session: Session, of_model: Iterable[torch.optim.Optimizer]) -> None:
-    """One of the model's optimizers must fit. It may have others, as for vectors beside Muon."""
+    """One of the model's optimizers must fit. It may have others, as for vectors beside Muon.
+
+    Call it before the session connects, so that no refusal cuts off a peer that still connects.
+    """
     name = session.facts.replaced_optimizer
     is_named_for_adam = str(session.plan.asked.method).endswith("_adam")
     if session.optimizer is None or (name in _USUAL and not is_named_for_adam):
@@ -35,8 +38,7 @@ def check(session: Session, of_model: Iterable[torch.optim.Optimizer]) -> None:
     own = type(session.optimizer).__name__
     mismatch = f'this method is made for the optimizer "{name}", but the script\'s is {own}'
     if line := _TORCH_LINES.get(name.removesuffix("w")):
-        with session.abort_on_error():
-            raise ConfigError(f"{mismatch}. Write optimizer = {line}")
+        raise ConfigError(f"{mismatch}. Write optimizer = {line}")
     if session.mesh.is_first:
         _warnings.warn(
             f"{mismatch}, which takes its place. To run {name}, pass the model and the method to "

@@ -18,6 +18,7 @@ from torch.utils.hooks import RemovableHandle
 
 from starling._base import _timeline, _torch_internals, _warnings
 from starling._base._errors import ConfigError, RunError
+from starling._base.gpu import _capture
 from starling._base.gpu._pieces import on_host
 from starling._checkpoints import _all_reduce_state
 from starling._checkpoints._all_reduce_state import LoadedRecord
@@ -431,7 +432,7 @@ class SynchronousTraining:
     @property
     def _is_capturing(self) -> bool:
         base = self.regimes.base
-        return base.plan.on_gpu and _cuda_graphs.is_capturing(base.parameters.device)
+        return base.plan.on_gpu and _capture.is_capturing(base.parameters.device)
 
     def _only_allocates(self, optimizer: torch.optim.Optimizer) -> bool:
         return not optimizer.state and _optimizer_state.only_allocates(optimizer, self.passes > 0)

@@ -16,6 +16,7 @@ from starling import _engine
 from starling._auto._tuner import AutoTuner
 from starling._base import _warnings
 from starling._base._errors import ConfigError
+from starling._base.gpu import _capture
 from starling._checkpoints import _load_planner, _resume, _saved_state
 from starling._checkpoints._saved_state import StepSource
 from starling._comm._communicator import Call
@@ -228,7 +229,7 @@ class Training:
             if session.optimizer is not None:
                 _optimizer_patch.update(session.optimizer)
             return None
-        if _cuda_graphs.is_capturing(session.parameters.device):
+        if _capture.is_capturing(session.parameters.device):
             self._check_captured_step()
         session.comm.progress.record_thread()
         if closure is not None:

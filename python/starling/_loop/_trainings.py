@@ -142,6 +142,9 @@ class Trainings:
         _loader_workers.protect()
         _show_notes(base)
         _make_way_for(base)
+        if not base.options.gradients_only:
+            of_model = [other.base.optimizer for other in _open if other.model is self.model]
+            _named_optimizer.check(base, filter(None, of_model))
         base.connect()
         self.is_open = True
         _open[self] = None
@@ -177,8 +180,6 @@ class Trainings:
             parameters.release_views()
 
     def _run_base(self) -> Training:
-        of_model = [other.base.optimizer for other in _open if other.model is self.model]
-        _named_optimizer.check(self.base, filter(None, of_model))
         training = Training(self.base)
         training.stepper.clocks.append(self.clock)
         training.on_close(self._release)  # Whatever keeps a training thus keeps this set.

@@ -5,8 +5,8 @@ from typing import NamedTuple
 
 import torch
 
+from starling._base.gpu import _capture
 from starling._comm._totals import totals
-from starling._model import _cuda_graphs
 
 
 class ProcessCounters(NamedTuple):
@@ -29,7 +29,7 @@ class StepClock:
         self._is_captured = False
 
     def end_step(self, number: int) -> None:
-        self._is_captured |= _cuda_graphs.is_capturing(self._device)
+        self._is_captured |= _capture.is_capturing(self._device)
         if self._is_captured:  # The graph's replays are steps that nobody counts.
             self.steps = 0
             return

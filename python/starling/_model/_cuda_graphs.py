@@ -15,10 +15,6 @@ _ADVICE = (
 )
 
 
-def is_capturing(device: torch.device) -> bool:
-    return device.type == "cuda" and torch.cuda.is_current_stream_capturing()
-
-
 def refuse_captured_step() -> None:
     raise RunError(
         "optimizer.step() was called while a CUDA graph is being captured. The host decides what "
