@@ -1,6 +1,7 @@
 """The private names of torch and the frameworks exist, and do what we use them for."""
 
 import copy
+import gc
 import importlib
 import mmap
 import pathlib
@@ -9,6 +10,7 @@ import threading
 import time
 import unittest
 import warnings
+import weakref
 from unittest import mock
 
 import apis
@@ -83,6 +85,17 @@ class BehaviourTest(unittest.TestCase):
         self.assertGreater(internals.version(values), before)
         parts = internals.sparse_parts(torch.sparse_coo_tensor([[1, 1]], [2.0, 3.0], [4]))
         self.assertEqual([part.tolist() for part in parts], [[[1, 1]], [2, 3]])
+
+    @on(1)
+    def test_a_default_group_that_is_never_freed_outlives_its_destruction(self):
+        for is_kept in False, True:
+            group = weakref.ref(internals.default_group())
+            if is_kept:
+                internals.never_free_default_group()
+            dist.destroy_process_group()
+            gc.collect()
+            self.assertEqual(group() is not None, is_kept)
+            dist.init_process_group("gloo", store=dist.HashStore(), rank=0, world_size=1)
 
     def test_a_load_marks_an_optimizer(self):
         optimizer = torch.optim.Optimizer(nn.Linear(1, 1).parameters(), {"lr": 1})
