@@ -68,7 +68,8 @@ class MirroredLink:
         """It has no connections to open."""
 
     def exchange(self, sends: Messages, receives: Messages) -> int:
-        inside, between = 0, 0
+        inside = 0
+        between = 0
         for rank, buffer in sends:
             if self.node_of_rank[rank] == 0:
                 inside += _device.view(buffer).nbytes
