@@ -344,6 +344,11 @@ package_test(
         "recipes_net.py",
         "//experiments/recipes:files",
     ],
+    # The kernels of --cpu=avx2. OpenBLAS takes others on a processor that it does not know.
+    env = {
+        "ATEN_CPU_CAPABILITY": "avx2",
+        "OPENBLAS_CORETYPE": "Haswell",
+    },
     deps = [
         ":workers",
         "//tools:quick_start",

@@ -52,7 +52,7 @@ def by_the_program(names, folder):
         "train": {"local_batch_size": 1, "max_steps": STEPS, "eval_every_steps": 0},
         "arm": [arm(name) for name in names],
     }
-    return starling.train(config, run_dir=folder, quiet=True)
+    return starling.train(config, run_dir=folder, quiet=True, cpu="avx2")
 
 
 def setUpModule():
