@@ -56,8 +56,7 @@ class SetupTest(unittest.TestCase):
         lock = (environment.HERE / "linux-64.lock").read_text()
         for line in (environment.HERE / "packages.txt").read_text().splitlines():
             if line and not line.startswith("#"):
-                name, _, version = line.partition("=")
-                self.assertIn(f"/{name}-{version}", lock)
+                self.assertIn("/" + line.replace("=", "-") + ("" if "=" in line else "-"), lock)
 
     def test_an_interrupted_installation_starts_over_and_a_complete_one_stays(self):
         def interrupted(folder):

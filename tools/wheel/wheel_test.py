@@ -64,7 +64,8 @@ class WheelTest(installed_cases.InstalledCases):
     venv = SCRATCH / "full"
 
     def test_the_process_has_the_wheels_libraries_and_one_engine(self):
-        script = "from starling import _engine, _installation as i; i.load_program()\n"
+        script = "from starling import _engine\n"
+        script += "from starling._base import _installation; _installation.load_program()\n"
         script += "print(open('/proc/self/maps').read())"
         files = set(re.findall(r"/\S+\.so\S*", self.call("python", "-c", script)))
         package = str(packages_of(self.venv) / "starling")
