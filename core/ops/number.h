@@ -57,6 +57,12 @@ STARLING_HOST_DEVICE typename Format<to>::Raw Narrowed(T x) {
   constexpr U kInfinity = static_cast<U>(2 * From::kBias + 1) << From::kMantissa;
   constexpr Raw kNarrowInfinity = static_cast<Raw>((2 * To::kBias + 1) << To::kMantissa);
   const U bits = BitCast<U>(x);
+  if constexpr (From::kBias == To::kBias) {  // The exponent stays, which saves most of the work.
+    const U upper = bits >> kDropped;
+    const U rounded = (bits + (upper & 1) + (U{1} << (kDropped - 1)) - 1) >> kDropped;
+    const bool is_nan = (bits & ~kSign) > kInfinity;
+    return static_cast<Raw>(is_nan ? upper | U{1} << (To::kMantissa - 1) : rounded);
+  }
   const Raw sign = static_cast<Raw>((bits & kSign) >> (8 * (sizeof(U) - sizeof(Raw))));
   const U magnitude = bits & ~kSign;
   if (magnitude > kInfinity) {
@@ -70,11 +76,9 @@ STARLING_HOST_DEVICE typename Format<to>::Raw Narrowed(T x) {
   U value = magnitude - (static_cast<U>(From::kBias - To::kBias) << From::kMantissa);
   int dropped = kDropped;
   if (exponent <= 0) {
-    const U implicit = magnitude >> From::kMantissa == 0 ? U{0} : U{1} << From::kMantissa;
-    value = (magnitude & ((U{1} << From::kMantissa) - 1)) | implicit;
+    constexpr U kImplicit = U{1} << From::kMantissa;
+    value = (magnitude & (kImplicit - 1)) | kImplicit;
     dropped = kDropped + 1 - exponent;
-    // A number that is subnormal in the wide type, too, has its exponent already.
-    if (implicit == 0) --dropped;
     if (dropped > From::kMantissa + 1) return sign;
   }
   const U odd = (value >> dropped) & 1;
@@ -90,6 +94,7 @@ STARLING_HOST_DEVICE T Widened(typename Format<from>::Raw raw) {
   using To = Format<DTypeOf<T>::value>;
   using U = typename To::Raw;
   constexpr int kAdded = To::kMantissa - From::kMantissa;
+  if constexpr (From::kBias == To::kBias) return BitCast<T>(U{raw} << kAdded);
   constexpr int kBits = 8 * sizeof(raw);
   const U sign = static_cast<U>(raw >> (kBits - 1)) << (8 * sizeof(U) - 1);
   const U magnitude = raw & ((U{1} << (kBits - 1)) - 1);
@@ -97,7 +102,7 @@ STARLING_HOST_DEVICE T Widened(typename Format<from>::Raw raw) {
   U bits = magnitude << kAdded;
   if (exponent == 2 * From::kBias + 1) {
     bits |= static_cast<U>(2 * To::kBias + 1) << To::kMantissa;
-  } else if (exponent > 0 || From::kBias == To::kBias) {
+  } else if (exponent > 0) {
     bits += static_cast<U>(To::kBias - From::kBias) << To::kMantissa;
   } else {
     // Subnormal: so many times the smallest one, 2^(1 - bias - mantissa).
