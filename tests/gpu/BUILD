@@ -29,6 +29,7 @@ test_suite(
         ":optimizers_test",
         ":passes_test",
         ":threads_test",
+        ":tiled_hadamard_kernels_test",
         ":train_test",
     ],
 )
@@ -387,6 +388,7 @@ py_binary(
         "$(rootpath :optimizers_test)",
         "$(rootpath :passes_test)",
         "$(rootpath :threads_test)",
+        "$(rootpath :tiled_hadamard_kernels_test)",
         "$(rootpath train_test.py)",
         "--benchmarks",
         "$(rootpath :fused_pass_benchmark)",
@@ -404,6 +406,7 @@ py_binary(
         ":optimizers_test",
         ":passes_test",
         ":threads_test",
+        ":tiled_hadamard_kernels_test",
         "//docs:clusters.md",
         "//experiments:starling",
         "//experiments/recipes:files",

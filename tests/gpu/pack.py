@@ -56,6 +56,7 @@ STEPS = [
     Step("step_benchmark", 85, "programs/throughput_benchmark", _STEP),
     # What is left.
     Step("nccl_test", 560, "tests/nccl_test", asked=False),
+    Step("tiled_hadamard_kernels_test", 60, "tests/tiled_hadamard_kernels_test", asked=False),
     Step("threads_test", 300, "tests/threads_test", asked=False),
     Step("more_trainings", 500, "programs/starling", _TRAIN, asked=False),
     Step("torch_optimizers_benchmark", 120, "", "python3 benchmarks/torch_optimizers_benchmark.py",

@@ -68,6 +68,13 @@ void ExpectTilesAsOnHost(const TileCase& call, const std::vector<Twins>& gradien
   }
 }
 
+Twins GradientOf(const std::vector<double>& values, DType type) {
+  Twins twins(static_cast<int64_t>(values.size()), type);
+  ops::Copy(ArenaOf(values, type).buffer(), twins.host.buffer());
+  twins.Upload();
+  return twins;
+}
+
 class TiledHadamardKernelsTest : public ::testing::Test {
  protected:
   void SetUp() override { SKIP_WITHOUT_DEVICE(); }
@@ -79,12 +86,26 @@ TEST_F(TiledHadamardKernelsTest, EveryTypeAndWidthOnAwkwardGradients) {
     const AwkwardGradients awkward(seed);
     std::vector<Twins> gradients;
     for (const int worker : {0, 1}) {
-      const Arena values = ArenaOf(awkward.OfWorker(worker, worker == 1), awkward.type());
-      const Twins& twins = gradients.emplace_back(values.count(), awkward.type());
-      ops::Copy(values.buffer(), twins.host.buffer());
-      twins.Upload();
+      gradients.push_back(GradientOf(awkward.OfWorker(worker, worker == 1), awkward.type()));
     }
     ExpectTilesAsOnHost({awkward.bits(), awkward.tensors(), seed % 3, seed % 7 < 3, seed % 6 == 5},
+                        gradients);
+  }
+}
+
+// Aligned tiles of the whole width have code of their own, with a shorter way if no entry is 0.
+TEST_F(TiledHadamardKernelsTest, WideTilesOfEvenAndOddHeightsWithAndWithoutZeros) {
+  constexpr int64_t kColumns = 128;
+  for (int seed = 0; seed < 10; ++seed) {
+    SCOPED_TRACE(seed);
+    const AwkwardGradients awkward(seed);
+    const int64_t rows = 5 + 15 * seed;
+    std::vector<double> values = awkward.OfWorker(0, seed % 2 == 1);
+    values.resize(rows * kColumns, 1);
+    std::vector<Twins> gradients;
+    gradients.push_back(RandomTwins(rows * kColumns, awkward.type(), seed));
+    gradients.push_back(GradientOf(values, awkward.type()));
+    ExpectTilesAsOnHost({awkward.bits(), {{0, rows, kColumns}}, seed % 3, seed % 4 == 0},
                         gradients);
   }
 }
@@ -92,11 +113,8 @@ TEST_F(TiledHadamardKernelsTest, EveryTypeAndWidthOnAwkwardGradients) {
 TEST_F(TiledHadamardKernelsTest, ScalesThatOvershootAreFoundAgain) {
   constexpr int kSide = 136;
   for (int seed = 0; seed < 3; ++seed) {
-    const Arena values = ArenaOf(SaturatedGradient(seed, kSide), DType::kF32);
     std::vector<Twins> gradients;
-    const Twins& twins = gradients.emplace_back(values.count(), DType::kF32);
-    ops::Copy(values.buffer(), twins.host.buffer());
-    twins.Upload();
+    gradients.push_back(GradientOf(SaturatedGradient(seed, kSide), DType::kF32));
     ExpectTilesAsOnHost({4, {{0, kSide, kSide}}}, gradients);
   }
 }
