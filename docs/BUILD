@@ -80,14 +80,14 @@ filegroup(
 filegroup(
     name = "papers",
     srcs = ["reproductions.md"] + glob(["figures/papers_*.svg"]),
-    visibility = ["//experiments/papers:__pkg__"],
+    visibility = ["//tools/papers:__pkg__"],
 )
 
 # What `./bazelw run //experiments:league` writes.
 filegroup(
     name = "leaderboard",
     srcs = ["leaderboard.md"],
-    visibility = ["//experiments/league:__pkg__"],
+    visibility = ["//tools/league:__pkg__"],
 )
 
 # The manual as a website:  ./bazelw run //docs:site

@@ -56,12 +56,12 @@ starling_sweep(
 )
 
 # The leaderboard of all methods:  ./bazelw run //experiments:league
-alias(name = "league", actual = "//experiments/league")
+alias(name = "league", actual = "//tools/league")
 
 # What the papers behind Starling claim, tried, and docs/reproductions.md with what came out.
 alias(
     name = "papers",
-    actual = "//experiments/papers",
+    actual = "//tools/papers",
     visibility = ["//visibility:public"],
 )
 

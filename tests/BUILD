@@ -123,7 +123,7 @@ driver_test(name = "dssfn_test", deps = [":safetensors"])
 driver_test(
     name = "papers_test",
     data = ["//experiments/recipes:files"],
-    deps = ["//experiments/papers:library"],
+    deps = ["//tools/papers:library"],
 )
 
 driver_test(

@@ -11,9 +11,9 @@ import unittest
 from unittest import mock
 
 from experiments.output import figure
-from experiments.papers import papers, results
-from experiments.papers.rows import PAPERS
 from tests import starling
+from tools.papers import papers, results
+from tools.papers.rows import PAPERS
 
 RUNFILES = pathlib.Path(os.environ["TEST_SRCDIR"], os.environ["TEST_WORKSPACE"])
 CLAIMS = "experiments/recipes/claims"

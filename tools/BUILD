@@ -78,13 +78,13 @@ alias(name = "new_plugin", actual = "//tools/new_plugin")
 py_library(
     name = "debian_python",
     srcs = ["debian_python.py"],
-    visibility = ["//experiments:__subpackages__", "//tools:__subpackages__"],
+    visibility = ["//tools:__subpackages__"],
 )
 
 py_library(
     name = "quick_start",
     testonly = True,
     srcs = ["quick_start.py"],
-    visibility = ["//experiments:__subpackages__", "//python:__subpackages__", "//tests:__subpackages__"],
+    visibility = ["//:__subpackages__"],
     deps = ["//tools/warm_start"],
 )

@@ -29,7 +29,11 @@ starling_library(name = "result_table")
 starling_test(name = "result_table_test", deps = [":result_table"])
 
 # Draws what the pages of the league and of the papers show.
-py_library(name = "figure", srcs = ["figure.py"])
+py_library(
+    name = "figure",
+    srcs = ["figure.py"],
+    visibility = ["//tests:__subpackages__", "//tools:__subpackages__"],
+)
 
 py_test(
     name = "figure_test",

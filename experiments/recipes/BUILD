@@ -21,7 +21,7 @@ RECIPES = [
 filegroup(
     name = "files",
     srcs = glob(["**/*.textproto", "**/*.txt"]),
-    visibility = ["//experiments/league:__pkg__", "//python:__subpackages__", "//tests:__subpackages__"],
+    visibility = ["//python:__subpackages__", "//tests:__subpackages__", "//tools/league:__pkg__"],
 )
 
 # An installed program has no experiments/configs, so the quickstart is a recipe too.
