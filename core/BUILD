@@ -2,7 +2,7 @@ load("//core:library.bzl", "starling_library", "starling_test")
 
 package(default_visibility = ["//:__subpackages__"])
 
-exports_files(["plugin.bzl", "version.h"])
+exports_files(["buffer.cc", "plugin.bzl", "version.h"])
 
 starling_library(
     name = "status",

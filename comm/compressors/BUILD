@@ -1,6 +1,9 @@
 load("//core:library.bzl", "starling_library", "starling_test")
+load("//third_party/cuda:cuda_library.bzl", "cuda_kernels")
 
 package(default_visibility = ["//comm/compressors:__subpackages__"])
+
+exports_files(["messages.cc"], visibility = ["//python/native:__pkg__"])
 
 # What several compressors need.
 
@@ -10,7 +13,7 @@ starling_test(name = "codes_test", deps = [":codes"])
 
 starling_library(
     name = "messages",
-    visibility = ["//comm/compressors:__subpackages__", "//python/parts:__pkg__"],
+    visibility = ["//comm/compressors:__subpackages__", "//python:__subpackages__"],
     deps = ["//core:buffer", "//core:layout"],
 )
 
@@ -32,3 +35,30 @@ starling_library(name = "tiling", srcs = [], deps = ["//core:layout"])
 starling_library(name = "scratch", deps = ["//core:buffer"])
 
 starling_test(name = "scratch_test", deps = [":scratch", "//core:buffer"])
+
+# The C functions through which a script launches the compressors' kernels.
+
+cuda_kernels(
+    name = "script_blocks",
+    srcs = ["script_blocks.cu"],
+    visibility = ["//python/native:__pkg__"],
+    deps = [
+        "//comm/compressors/hadamard:kernels",
+        "//comm/compressors/tiled_hadamard:gpu_codec",
+        "//core/device/cuda:script_sums",
+    ],
+)
+
+cuda_kernels(
+    name = "script_vectors",
+    srcs = ["script_vectors.cu"],
+    visibility = ["//python/native:__pkg__"],
+    deps = [
+        "//comm/compressors/hadamard:kernels",
+        "//comm/compressors/quantize:kernels",
+        "//comm/compressors/random_k:kernels",
+        "//comm/compressors/sign:kernels",
+        "//comm/compressors/top_k:kernels",
+        "//core/device/cuda:script_sums",
+    ],
+)

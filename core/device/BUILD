@@ -2,6 +2,8 @@ load("//core:library.bzl", "starling_library", "starling_test")
 
 package(default_visibility = ["//:__subpackages__"])
 
+exports_files(["device.cc"], visibility = ["//python/native:__pkg__"])
+
 starling_library(
     name = "device",
     visibility = ["//visibility:public"],

@@ -1,5 +1,5 @@
-// Python bindings of the blockwise compressors and of the all-reduce on them, for DDP's hooks
-// (starling/_ddp/_quantized.py).
+// Python bindings of the compressors and of the quantized all-reduce (starling/_base/gpu and
+// starling/_ddp/_quantized.py).
 #include <pybind11/stl.h>
 
 #include <cstdint>
@@ -17,7 +17,7 @@
 #include "core/random/random.h"
 #include "core/registry.h"
 #include "core/status.h"
-#include "google/protobuf/text_format.h"
+#include "google/protobuf/util/json_util.h"
 #include "python/engine/bindings.h"
 #include "python/loop/python_calls.h"
 #include "python/loop/torch_communicator.h"
@@ -79,22 +79,64 @@ struct FlatTensors {
   std::vector<FlatMatrix> matrices;
 };
 
-absl::StatusOr<PluginRef> CompressorWithBits(const std::string& name, int bits) {
+absl::StatusOr<PluginRef> CompressorRef(const std::string& name, const std::string& json) {
   PluginRef ref;
   ref.set_name(name);
   ASSIGN_OR_RETURN(const PluginInfo* info, PluginTable::Global().Get(Compressor::kKind, name));
   const std::unique_ptr<google::protobuf::Message> config(info->default_config->New());
-  CHECK(google::protobuf::TextFormat::ParseFromString(absl::StrCat("bits: ", bits), config.get()));
+  if (!google::protobuf::util::JsonStringToMessage(json, config.get()).ok()) {
+    return absl::InvalidArgumentError(absl::StrCat(json, " is no config of ", name));
+  }
   ref.mutable_config()->PackFrom(*config);
   return ref;
 }
+
+// A built-in compressor for a vector on the host. Its messages are those of the GPU's kernels.
+class HostCompressor {
+ public:
+  HostCompressor(const std::string& name, const std::string& json)
+      : compressor_(ValueOrRaise(
+            Registry<Compressor>::Global().Create(ValueOrRaise(CompressorRef(name, json)), {}))) {}
+
+  int64_t Bytes(int64_t count, int type) const {
+    return compressor_->Bytes(VectorOf(count), static_cast<DType>(type));
+  }
+
+  void Encode(uintptr_t values, int64_t count, int type, uint64_t shared, uint64_t own,
+              uintptr_t message) const {
+    compressor_->Encode(VectorOf(count), {MemoryAt(values), count, static_cast<DType>(type)},
+                        {shared, own}, {MemoryAt(message), Bytes(count, type), DType::kByte});
+  }
+
+  // Returns false if a message is damaged.
+  bool AddDecoded(const std::vector<std::pair<double, uintptr_t>>& messages, uint64_t shared,
+                  uintptr_t out, int64_t count, int type) const {
+    std::vector<Source> sources;
+    sources.reserve(messages.size());
+    for (const auto& [weight, message] : messages) {
+      sources.push_back({weight, {MemoryAt(message), Bytes(count, type), DType::kByte}});
+    }
+    const Buffer sum{MemoryAt(out), count, static_cast<DType>(type)};
+    return compressor_->AddDecoded(VectorOf(count), sources, shared, sum).ok();
+  }
+
+ private:
+  static TensorInfo VectorOf(int64_t count) {
+    TensorInfo tensor;
+    tensor.shape = {count};
+    tensor.count = count;
+    return tensor;
+  }
+
+  const std::unique_ptr<Compressor> compressor_;
+};
 
 // A built-in blockwise compressor, with its kernels if it is for a GPU.
 class ScriptCodec {
  public:
   ScriptCodec(const std::string& name, int bits, bool on_gpu)
       : place_(on_gpu ? Place::kDevice : Place::kHost) {
-    const PluginRef ref = ValueOrRaise(CompressorWithBits(name, bits));
+    const PluginRef ref = ValueOrRaise(CompressorRef(name, absl::StrCat("{\"bits\": ", bits, "}")));
     compressor_ = ValueOrRaise(Registry<Compressor>::Global().Create(ref, {}));
     if (!on_gpu) return;
     InEngine([&] {
@@ -197,6 +239,11 @@ STARLING_BINDINGS(module) {
   py::class_<FlatTensors>(module, "FlatTensors")
       .def(py::init<const std::vector<std::vector<int64_t>>&, const std::vector<int64_t>&>(),
            py::arg("shapes"), py::arg("offsets") = std::vector<int64_t>());
+  py::class_<HostCompressor>(module, "HostCompressor")
+      .def(py::init<const std::string&, const std::string&>())
+      .def("bytes", &HostCompressor::Bytes)
+      .def("encode", &HostCompressor::Encode)
+      .def("add_decoded", &HostCompressor::AddDecoded);
   py::class_<ScriptCodec>(module, "BlockCodec")
       .def(py::init<const std::string&, int, bool>())
       .def("bytes", &ScriptCodec::Bytes)

@@ -8,7 +8,14 @@ import unittest
 from unittest import mock
 
 import torch
-from starling._base.gpu import _kernel_checks, _kernel_library, _kernels, _list_kernels
+from starling import _engine
+from starling._base.gpu import (
+    _kernel_checks,
+    _kernel_library,
+    _kernels,
+    _list_kernels,
+    _vector_kernels,
+)
 
 TYPES = torch.float32, torch.bfloat16, torch.float16, torch.float64
 # More tensors than one launch takes: empty ones, unaligned ones, and some of several blocks.
@@ -27,8 +34,10 @@ def as_on_gpu():
     with (
         mock.patch.object(_kernel_library, "_LIBRARY", _LIBRARY),
         mock.patch.object(_kernel_library, "torch", types.SimpleNamespace(cuda=cuda)),
-        mock.patch.object(_kernels, "_encode_tiles", _kernels._encode_on_gpu),
-        mock.patch.object(_kernels, "_decode_tiles", _kernels._decode_on_gpu),
+        mock.patch.object(_kernels, "_encode", _kernels._encode_on_gpu),
+        mock.patch.object(_kernels, "_decode", _kernels._decode_on_gpu),
+        mock.patch.object(_vector_kernels, "_encode", _vector_kernels._encode_on_gpu),
+        mock.patch.object(_vector_kernels, "_add", _vector_kernels._add_on_gpu),
         mock.patch.object(_list_kernels, "_weighted_sums", _list_kernels._sums_on_gpu),
         mock.patch.object(_list_kernels, "_step_on_host", _list_kernels._step_on_gpu),
     ):
@@ -51,6 +60,21 @@ class KernelsTest(unittest.TestCase):
     def test_the_cases_that_a_gpu_must_pass(self):
         for case, dtype in itertools.product(_kernel_checks.CASES.values(), TYPES):
             self.assert_as_on_host(lambda c=case, t=dtype: c(_kernel_checks._sample(t)))
+
+    def test_hadamard_takes_several_tensors_of_16_bits(self):
+        tensors = _engine.FlatTensors([[3], [300], [7, 100]])
+        on_host = _kernels.host_codec(3, "hadamard")
+        blocks = _kernels.Blocks(on_host.runs(tensors), 3, (1, 2), "hadamard")
+
+        def compute(dtype, adds):
+            values, out = (vector[:1010] for vector in vectors(dtype, dtype))
+            message = torch.zeros(on_host.bytes(tensors, False), dtype=torch.uint8)
+            _kernels.encode_blocks(values, message, blocks)
+            _kernels.decode_blocks([(0.5, message), (0.25, message)], out, blocks, adds=adds)
+            return message, out
+
+        for dtype, adds in itertools.product(TYPES[:3], [False, True]):
+            self.assert_as_on_host(lambda t=dtype, a=adds: compute(t, a))
 
     def test_sums_of_mixed_types_in_place_and_with_more_terms_than_a_launch_takes(self):
         def compute(dtypes):

@@ -221,7 +221,8 @@ absl::Status Fill(const LoopRequest& request, LoopPlan* plan) {
     plan->kernels = TorchKernelsOf(plan->compressor_config, *plan->compressor);
     if (plan->kernels == nullptr) {
       plan->notes.emplace_back(
-          "mixing.compressor is not built in, so it runs on the CPU, and each exchange copies the "
+          "mixing.compressor has no code for GPUs, so it runs on the CPU, and each exchange copies "
+          "the "
           "model between the GPU and the host");
     }
   }

@@ -100,8 +100,8 @@ class TorchDevice final : public Device,
   }
 };
 
-// Compressor kernels that run as torch operations. The name of each operation ends in the
-// compressor's config, as JSON.
+// Compressor kernels that Python launches. The name of each operation ends in the compressor's
+// config, as JSON.
 class TorchKernels : public CompressorKernels {
  public:
   explicit TorchKernels(const std::string& config)

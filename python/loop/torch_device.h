@@ -32,9 +32,8 @@ struct TorchOperations {
 // Makes it this process's device. FAILED_PRECONDITION if the process has another one.
 absl::Status UseTorchDevice(const TorchOperations& operations);
 
-// Returns a resolved compressor in torch's operations (starling/_base/gpu/_compressors.py), or null
-// if it or one inside it is not built in. The device must be in use, and `on_host` must outlive
-// them.
+// Returns the GPU's code for a resolved compressor (starling/_base/gpu/_compressors.py), or null if
+// it has none. The device must be in use, and `on_host` must outlive the result.
 std::unique_ptr<CompressorKernels> TorchKernelsOf(const PluginRef& compressor,
                                                   const Compressor& on_host);
 

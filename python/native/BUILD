@@ -103,16 +103,27 @@ cc_library(
 KERNELS = {
     "accum_adam": "//optim/optimizers/accum_adam:script_accum_adam",
     "adam": "//optim/optimizers/adam:script_adam",
-    "codec": "//comm/compressors/tiled_hadamard:script_kernels",
+    "blocks": "//comm/compressors:script_blocks",
+    "hadamard": "//comm/compressors/hadamard:kernels",
+    "one_bit": "//comm/compressors/sign:one_bit_kernels",
+    "quantize": "//comm/compressors/quantize:kernels",
+    "random_k": "//comm/compressors/random_k:kernels",
     "sgd": "//optim/optimizers/sgd:script_sgd",
+    "sign": "//comm/compressors/sign:kernels",
     "sign_sgd": "//optim/optimizers/sign_sgd:script_sign_sgd",
     "sums": "//core/device/cuda:script_sums",
+    "top_k": "//comm/compressors/top_k:kernels",
+    "vectors": "//comm/compressors:script_vectors",
 }
 
 # It needs a CUDA toolkit, but not --config=cuda.
 cuda_shared_library(
     name = "script_kernels.so",
-    srcs = KERNELS.values(),
+    srcs = KERNELS.values() + [
+        "//comm/compressors:messages.cc",
+        "//core:buffer.cc",
+        "//core/device:device.cc",
+    ],
     tags = ["manual"],
     deps = KERNELS.values(),
 )
@@ -133,7 +144,7 @@ cc_binary(
     linkshared = True,
     target_compatible_with = WITHOUT_CUDA,
     visibility = ["//python:__subpackages__"],
-    deps = KERNELS.values() + ["//core/device/cuda:on_host"],
+    deps = KERNELS.values() + ["//comm/compressors:messages", "//core/device/cuda:on_host"],
 )
 
 genrule(

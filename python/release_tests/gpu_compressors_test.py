@@ -1,4 +1,4 @@
-"""The compressors and optimizers in torch's operations, against those in C++."""
+"""The compressors and optimizers of a model on a GPU, against those of one on the CPU."""
 
 import math
 import random
@@ -11,13 +11,12 @@ import gpus
 import starling
 import torch
 import torch.distributed as dist
-from starling._base.gpu import _compressors, _device, _hadamard
+from starling._base.gpu import _compressors, _device
 from torch import nn
 from workers import flat, groups, net, on, run, train
 
 SHAPES = [(1,), (37,), (12, 20), (9, 2, 7), (3, 701)]
 _compressors._SLAB = _device._CHUNK = 300  # so that these tensors have several
-_hadamard.SLAB = _hadamard.BLOCK
 
 
 def plugin(name, **config):
@@ -123,7 +122,7 @@ class CompressorsTest(unittest.TestCase):
             compressor = plugin("hadamard", bits=bits)
             for memory in 0, 1:
                 self.compare(compressor, torch.float64, with_ties, 1e-12, memory=memory)
-        self.compare(plugin("dct", of=compressor, per_tile=True), torch.float64, torch.randn, 1e-12)
+        self.compare(plugin("dct", of=compressor, per_tile=False), torch.float64, torch.randn, 1e-12)
         wanted, got = (
             compressed_mean(compressor, device, torch.float32, with_overflows, memory=0)
             for device in ("cpu", "cuda")
@@ -158,7 +157,7 @@ class CompressorsTest(unittest.TestCase):
         run(2, work, backend="gloo")
 
     @on(2)
-    def test_one_in_python_runs_on_the_host_and_says_so(self):
+    def test_one_without_code_for_gpus_runs_on_the_host_and_says_so(self):
         class Half(starling.Compressor):
             def encode(self, values, random):
                 return values.to(torch.bfloat16)
@@ -166,11 +165,16 @@ class CompressorsTest(unittest.TestCase):
             def decode(self, parts, shape, random):
                 return parts[0].float()
 
-        with warnings.catch_warnings(record=True) as caught:
-            warnings.simplefilter("always")
-            self.compare(Half(), torch.float32, torch.randn, 0)
-        said = sum("runs on the CPU" in str(one.message) for one in caught)
-        self.assertEqual(said, dist.get_rank() == 0)
+        for compressor, is_on_host in (
+            (Half(), True),
+            (plugin("dct", of=plugin("sign"), per_tile=True), True),
+            (plugin("dct", of=plugin("top_k", values=plugin("bins")), per_tile=True), False),
+        ):
+            with warnings.catch_warnings(record=True) as caught:
+                warnings.simplefilter("always")
+                self.compare(compressor, torch.float64, torch.randn, 0 if is_on_host else 1e-12)
+            said = sum("runs on the CPU" in str(one.message) for one in caught)
+            self.assertEqual(said, is_on_host and dist.get_rank() == 0)
 
 
 class OptimizersTest(unittest.TestCase):

@@ -247,8 +247,8 @@ class MemoryTest(unittest.TestCase):
         top_k = {"fraction": 1 / 512, "chunk": 4096, "fixedCount": True}
         of = {"name": "top_k", "config": {**top_k, "tiles": False, "mean": "SENDERS"}}
         compressors = [
-            _compressors.Dct({"tile": 64, "perTile": True, "of": of}),
-            _compressors.TopK({**top_k, "tiles": True, "mean": "ALL"}),
+            _compressors.Dct({"tile": 64, "perTile": True, "of": of}, is_batch=False),
+            _compressors.TopK({**top_k, "tiles": True, "mean": "ALL"}, is_batch=False),
         ]
         values, stream = torch.randn(1, COUNT // 4, device="cuda"), (1, 2)
         for compressor, rows in itertools.product(compressors, [2048, 64]):

@@ -42,7 +42,7 @@ class KernelsTest(unittest.TestCase):
 
     @on(2)
     def test_kernels_that_differ_from_the_host_in_one_process_are_not_used(self):
-        decode = _kernels.decode_tiles
+        decode = _kernels.decode_blocks
 
         def decode_wrongly(terms, out, *arguments, **options):
             decode(terms, out, *arguments, **options)
@@ -52,7 +52,7 @@ class KernelsTest(unittest.TestCase):
         on_nodes_of(1)
         pretend_waits(0.6)
         _kernel_library.driver_version = lambda: "12.8"
-        with mock.patch.object(_kernels, "decode_tiles", decode_wrongly), printed() as text:
+        with mock.patch.object(_kernels, "decode_blocks", decode_wrongly), printed() as text:
             loop = started("DataParallel")
             train(*loop[:2], range(12))
         self.assertEqual(recipes_of(loop), ["methods/allreduce", "BF16"])

@@ -171,6 +171,18 @@ class FlatTensors:
 
     def __init__(self, shapes: Sequence[Sequence[int]], offsets: Sequence[int] = ()) -> None: ...
 
+class HostCompressor:
+    """A built-in compressor with a config in JSON, for vectors at addresses on the host."""
+
+    def __init__(self, name: str, config: str) -> None: ...
+    def bytes(self, count: int, dtype: int) -> int: ...
+    def encode(
+        self, values: int, count: int, dtype: int, shared: int, own: int, message: int
+    ) -> None: ...
+    def add_decoded(
+        self, messages: Sequence[tuple[float, int]], shared: int, out: int, count: int, dtype: int
+    ) -> bool: ...
+
 class BlockCodec:
     """A compressor of comm/blockwise_compressor.h. It encodes and decodes on the host."""
 

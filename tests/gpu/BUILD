@@ -91,17 +91,24 @@ starling_library(
 
 WITH_KERNELS = ["hadamard", "quantize", "random_k", "sign", "tiled_hadamard", "top_k"]
 
+KERNELS = {name: "//comm/compressors/%s:kernels" % name for name in WITH_KERNELS}
+
+KERNELS.update(
+    one_bit = "//comm/compressors/sign:one_bit_kernels",
+    tiled_hadamard = "//comm/compressors/tiled_hadamard:tiled_hadamard_gpu.cu",
+)
+
 [genrule(
     name = name + "_gpu_as_cc",
-    srcs = ["//comm/compressors/%s:%s_gpu.cu" % (name, name)],
+    srcs = [label],
     outs = [name + "_gpu.cc"],
     cmd = "cp $< $@",
-) for name in WITH_KERNELS]
+) for name, label in KERNELS.items()]
 
 starling_library(
     name = "compressors_on_host",
     testonly = True,
-    srcs = [name + "_gpu.cc" for name in WITH_KERNELS],
+    srcs = [name + "_gpu.cc" for name in KERNELS],
     hdrs = [],
     copts = ["-Wno-unknown-pragmas"],  # nvcc's unroll
     target_compatible_with = WITHOUT_CUDA,

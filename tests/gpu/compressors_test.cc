@@ -22,6 +22,7 @@ namespace starling {
 namespace {
 
 constexpr uint64_t kShared = 11;
+constexpr int64_t kOneBitChunk = 2048;  // the default
 constexpr double kInfinity = std::numeric_limits<double>::infinity();
 
 enum class Values { kNormal, kTiesAndZeros, kNotFinite };
@@ -87,6 +88,25 @@ class BothSides {
   int64_t bytes_ = 0;
 };
 
+// The numbers before the bits of these two come from sums, which the GPU adds in another order.
+void TakeSumsOfCpu(const std::string& name, int64_t count, DType type, const Twins& message,
+                   const std::string& what) {
+  if (type != DType::kF64) return;
+  const int64_t chunk = name == "sign" ? count : kOneBitChunk;
+  const int64_t numbers = name == "sign" ? 1 : 2;
+  const Arena of_gpu = message.Downloaded();
+  for (int64_t first = 0; first < count; first += chunk) {
+    for (int64_t number = 0; number < numbers; ++number) {
+      const int64_t at = 1 + first / chunk * (8 * numbers + chunk / 8) + 8 * number;
+      double cpu, gpu;
+      std::memcpy(&cpu, message.host.buffer().Slice(at, 8).data, 8);
+      std::memcpy(&gpu, of_gpu.buffer().Slice(at, 8).data, 8);
+      if (gpu != cpu) EXPECT_NEAR(gpu, cpu, 1e-13 * std::abs(cpu)) << what;
+      ops::Copy(message.host.buffer().Slice(at, 8), message.device.buffer().Slice(at, 8));
+    }
+  }
+}
+
 void ExpectAsOnCpu(const std::string& name, const std::string& config, int64_t count, DType type,
                    Values kind, int senders = 3) {
   const std::string what = absl::StrCat(name, " {", config, "} ", DTypeName(type), " x ", count,
@@ -96,14 +116,7 @@ void ExpectAsOnCpu(const std::string& name, const std::string& config, int64_t c
   for (int sender = 0; sender < senders; ++sender) {
     const Twins values = ValuesOf(kind, count, type, sender);
     const Twins& message = messages.emplace_back(sides.Encode(values, sender));
-    if (name == "sign" && type == DType::kF64 && kind == Values::kNormal) {
-      // Its scale is a sum, which the GPU adds in another order.
-      double scales[2];
-      std::memcpy(&scales[0], message.host.buffer().Slice(1, 8).data, 8);
-      std::memcpy(&scales[1], message.Downloaded().buffer().Slice(1, 8).data, 8);
-      EXPECT_NEAR(scales[1], scales[0], 1e-13 * scales[0]) << what;
-      ops::Copy(message.host.buffer().Slice(1, 8), message.device.buffer().Slice(1, 8));
-    }
+    if (name == "sign" || name == "one_bit") TakeSumsOfCpu(name, count, type, message, what);
     ExpectSameBits(message, what + ": the message");
   }
   const Twins out = RandomTwins(count, type, 999);
@@ -133,6 +146,13 @@ class CompressorKernelsTest : public ::testing::Test {
 };
 
 TEST_F(CompressorKernelsTest, Sign) { Check("sign", ""); }
+
+TEST_F(CompressorKernelsTest, OneBit) {
+  for (const char* config : {"", "stretch: true"}) Check("one_bit", config);
+  for (const char* config : {"chunk: 13", "chunk: 5000 stretch: true"}) {
+    ExpectAsOnCpu("one_bit", config, 9001, DType::kF32, Values::kNormal);
+  }
+}
 
 TEST_F(CompressorKernelsTest, RandomK) {
   for (const char* config : {"", "fraction: 0.37", "fraction: 1"}) Check("random_k", config);
@@ -171,13 +191,13 @@ TEST_F(CompressorKernelsTest, LargeTensors) {
 }
 
 TEST_F(CompressorKernelsTest, MoreMessagesThanAKernelTakes) {
-  for (const char* name : {"sign", "random_k", "quantize", "top_k", "hadamard"}) {
+  for (const char* name : {"sign", "one_bit", "random_k", "quantize", "top_k", "hadamard"}) {
     ExpectAsOnCpu(name, "", 100, DType::kF32, Values::kNormal, 130);
   }
 }
 
 TEST_F(CompressorKernelsTest, ADamagedMessageGivesANaN) {
-  for (const char* name : {"sign", "quantize", "top_k", "hadamard"}) {
+  for (const char* name : {"sign", "one_bit", "quantize", "top_k", "hadamard"}) {
     const BothSides sides(name, "", 1000, DType::kF32);
     const Twins out = RandomTwins(1000, DType::kF32, 0);
     std::vector<Twins> messages;

@@ -62,11 +62,12 @@ def _measure(bits: int, gradient: Gradient, values: torch.Tensor) -> list[float]
     out = torch.zeros_like(values)
     stream = _engine.signs_of_seed(0)
     terms = [(0.5, first), (0.5, second)]
-    _kernels.encode_tiles(values, second, runs, bits, stream)
+    blocks = _kernels.Blocks(runs, bits, stream)
+    _kernels.encode_blocks(values, second, blocks)
     works: list[Callable[[], object]] = [
         lambda: out.copy_(values),
-        lambda: _kernels.encode_tiles(values, first, runs, bits, stream),
-        lambda: _kernels.decode_tiles(terms, out, runs, bits, stream, adds=False),
+        lambda: _kernels.encode_blocks(values, first, blocks),
+        lambda: _kernels.decode_blocks(terms, out, blocks, adds=False),
     ]
     rows = []
     for _ in range(101 if len(values) < 10**7 else 5):

@@ -1,9 +1,5 @@
 load("//core:plugin.bzl", "plugin_library")
-
-exports_files(
-    ["hadamard_gpu.cu"],
-    visibility = ["//tests/gpu:__pkg__"],
-)
+load("//third_party/cuda:cuda_library.bzl", "cuda_kernels")
 
 plugin_library(
     name = "hadamard",
@@ -36,5 +32,18 @@ plugin_library(
         "//core/ops:fused_pass",
         "//core/ops:vector",
         "//core/random",
+    ],
+)
+
+cuda_kernels(
+    name = "kernels",
+    srcs = ["hadamard_gpu.cu"],
+    hdrs = ["hadamard_gpu.h"],
+    visibility = ["//:__subpackages__"],
+    deps = [
+        "//comm:compressor_kernels",
+        "//comm:blockwise_compressor",
+        "//comm/compressors:rotated_block",
+        "//core/device/cuda:launch_headers",
     ],
 )

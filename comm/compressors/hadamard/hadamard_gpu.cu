@@ -3,7 +3,6 @@
 #include <cstdint>
 #include <limits>
 #include <memory>
-#include <type_traits>
 
 #include "comm/blockwise_compressor.h"
 #include "comm/compressors/hadamard/hadamard_gpu.h"
@@ -28,6 +27,7 @@ static_assert(hadamard::kMostMessagesPerRotation == device::Terms::kMost);
 struct TensorFormat {
   int bits;
   hadamard::SignBits signs;
+  int64_t first;  // of its entries in the buffer
   int64_t entries;
   int64_t block_bytes;
 };
@@ -82,13 +82,14 @@ __device__ T RoundColumn(int bits, const T* rotated, T factor, uint8_t* codes) {
 
 template <typename T>
 __global__ void __launch_bounds__(kThreads)
-    EncodeTensorBlocks(TensorFormat format, const T* values, uint8_t* message) {
+    EncodeTensorBlocks(TensorFormat format, device::Numbers values, uint8_t* message) {
   __shared__ T shared[kBlock];
   for (int64_t block = blockIdx.x; block * kBlock < format.entries; block += gridDim.x) {
     const int64_t entry = block * kBlock + threadIdx.x;
     uint8_t* const to = message + block * format.block_bytes;
     const T value =
-        (entry < format.entries ? values[entry] : 0) * format.signs.SignOf<T>(threadIdx.x);
+        (entry < format.entries ? device::LoadAny<T, 1>(values, format.first + entry).v[0] : 0) *
+        format.signs.SignOf<T>(threadIdx.x);
     T squares = SumOfSquares(value, shared);
     T shift = 1;
     if (!hadamard::IsInRange(squares)) {
@@ -125,7 +126,7 @@ __device__ T ScaledLevel(int bits, const uint8_t* block, T weight) {
 template <typename T>
 __global__ void __launch_bounds__(kThreads)
     DecodeTensorBlocks(TensorFormat format, const __grid_constant__ device::Terms messages,
-                       int64_t at, bool adds, T* out) {
+                       int64_t at, bool adds, device::Numbers out) {
   __shared__ T shared[kBlock];
   for (int64_t block = blockIdx.x; block * kBlock < format.entries; block += gridDim.x) {
     T sum = 0;
@@ -137,7 +138,9 @@ __global__ void __launch_bounds__(kThreads)
     }
     const T value = Rotated(sum, shared) * format.signs.SignOf<T>(threadIdx.x);
     const int64_t entry = block * kBlock + threadIdx.x;
-    if (entry < format.entries) out[entry] = adds ? out[entry] + value : value;
+    if (entry >= format.entries) continue;
+    const T total = adds ? device::LoadAny<T, 1>(out, format.first + entry).v[0] + value : value;
+    device::StoreAny<T, 1>({{total}}, out, format.first + entry);
   }
 }
 
@@ -158,19 +161,18 @@ class HadamardKernels final : public CompressorKernels, public BlockCodec {
 
   void EncodeBlocks(absl::Span<const BlockRun> runs, Buffer values, uint64_t shared,
                     Buffer message) const override {
-    ForEachRun(runs, values, shared, [&](const TensorFormat& format, auto* from, int64_t at) {
-      using T = std::remove_pointer_t<decltype(from)>;
-      Start(EncodeTensorBlocks<T>, GridOf(format), CurrentQueue(), format, from,
-            Data<uint8_t>(message) + at);
+    ForEachRun(runs, values, shared, [&](const TensorFormat& format, auto zero, int64_t at) {
+      Start(EncodeTensorBlocks<decltype(zero)>, GridOf(format), CurrentQueue(), format,
+            NumbersOf(values), Data<uint8_t>(message) + at);
     });
   }
 
   bool DecodeBlocks(absl::Span<const BlockRun> runs, absl::Span<const Source> messages,
                     uint64_t shared, bool adds, Buffer out) const override {
     InPortions(messages, [&](const device::Terms& some) {
-      ForEachRun(runs, out, shared, [&](const TensorFormat& format, auto* to, int64_t at) {
-        using T = std::remove_pointer_t<decltype(to)>;
-        Start(DecodeTensorBlocks<T>, GridOf(format), CurrentQueue(), format, some, at, adds, to);
+      ForEachRun(runs, out, shared, [&](const TensorFormat& format, auto zero, int64_t at) {
+        Start(DecodeTensorBlocks<decltype(zero)>, GridOf(format), CurrentQueue(), format, some, at,
+              adds, NumbersOf(out));
       });
       adds = true;
     });
@@ -184,18 +186,16 @@ class HadamardKernels final : public CompressorKernels, public BlockCodec {
     return GridFor(hadamard::CountBlocks(format.entries));
   }
 
-  // Calls `use` with each run's format, its elements and the first byte of its blocks.
+  // Calls `use` with each run's format, a zero to compute with, and the first byte of its blocks.
   template <typename Use>
   void ForEachRun(absl::Span<const BlockRun> runs, Buffer values, uint64_t shared,
                   const Use& use) const {
-    CHECK(values.type == DType::kF32 || values.type == DType::kF64);
-    TensorFormat format{bits_, hadamard::SignBits(shared), 0,
+    TensorFormat format{bits_, hadamard::SignBits(shared), 0, 0,
                         hadamard::BlockBytes(bits_, values.type)};
     for (const BlockRun& run : runs) {
+      format.first = run.elements.offset;
       format.entries = run.elements.count;
-      WithType(values, [&](auto zero) {
-        use(format, Data<decltype(zero)>(values) + run.elements.offset, run.bytes.offset);
-      });
+      WithType(values, [&](auto zero) { use(format, zero, run.bytes.offset); });
     }
   }
 

@@ -1,6 +1,5 @@
 load("//core:plugin.bzl", "plugin_library")
-
-exports_files(["quantize_gpu.cu"], visibility = ["//tests/gpu:__pkg__"])
+load("//third_party/cuda:cuda_library.bzl", "cuda_kernels")
 
 plugin_library(
     name = "quantize",
@@ -22,5 +21,18 @@ plugin_library(
         "//core/ops:number",
         "//core/ops:vector",
         "//core/random:random_words",
+    ],
+)
+
+cuda_kernels(
+    name = "kernels",
+    srcs = ["quantize_gpu.cu"],
+    hdrs = ["quantize_gpu.h", "quantize_kernel.h"],
+    visibility = ["//:__subpackages__"],
+    deps = [
+        "//comm:compressor_kernels",
+        "//comm/compressors:codes",
+        "//core:buffer",
+        "//core/device/cuda:launch_headers",
     ],
 )

@@ -1,6 +1,5 @@
 load("//core:plugin.bzl", "plugin_library")
-
-exports_files(["random_k_gpu.cu"], visibility = ["//tests/gpu:__pkg__"])
+load("//third_party/cuda:cuda_library.bzl", "cuda_kernels")
 
 plugin_library(
     name = "random_k",
@@ -14,5 +13,17 @@ plugin_library(
         "//core:status",
         "//core/ops",
         "//core/random:random_words",
+    ],
+)
+
+cuda_kernels(
+    name = "kernels",
+    srcs = ["random_k_gpu.cu"],
+    hdrs = ["random_k_gpu.h"],
+    visibility = ["//:__subpackages__"],
+    deps = [
+        "//comm:compressor_kernels",
+        "//comm/compressors:messages",
+        "//core/device/cuda:launch_headers",
     ],
 )

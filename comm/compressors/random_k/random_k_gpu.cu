@@ -62,7 +62,7 @@ class RandomKKernels final : public CompressorKernels {
   void Encode(Buffer values, const MessageStreams& streams, Buffer message,
               Buffer scratch) const override {
     const Draw draw = DrawOf(values, streams.shared);
-    LinkedDevice()->Zero(scratch.data, SizeOf(values.type), CurrentQueue());
+    Zero(scratch.data, SizeOf(values.type), CurrentQueue());
     WithType(values, [&](auto zero) {
       using T = decltype(zero);
       Launch<kPiece<T>>(device::MarkNotFinite<T>{Data<T>(values), Data<T>(scratch)}, values.count,

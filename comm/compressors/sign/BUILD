@@ -1,7 +1,6 @@
 load("//core:library.bzl", "starling_proto")
 load("//core:plugin.bzl", "plugin_library")
-
-exports_files(["sign_gpu.cu"], visibility = ["//tests/gpu:__pkg__"])
+load("//third_party/cuda:cuda_library.bzl", "cuda_kernels")
 
 starling_proto(
     name = "one_bit",
@@ -13,12 +12,13 @@ plugin_library(
     name = "sign",
     srcs = [
         "one_bit.cc",
+        "one_bit_means.h",
         "sign.cc",
         "sign_gpu.h",
         "sign_kernel.cc",
         "sign_kernel.h",
     ],
-    cuda_srcs = ["sign_gpu.cu"],
+    cuda_srcs = ["one_bit_gpu.cu", "sign_gpu.cu"],
     interface = "//comm:compressor",
     test_deps = ["//comm/testing:compressor_conformance"],
     deps = [
@@ -29,7 +29,28 @@ plugin_library(
         "//comm/compressors:scratch",
         "//core:buffer",
         "//core:status",
+        "//core/device:host_device",
         "//core/ops",
         "//core/ops:vector",
     ],
+)
+
+cuda_kernels(
+    name = "kernels",
+    srcs = ["sign_gpu.cu"],
+    hdrs = ["sign_gpu.h"],
+    visibility = ["//:__subpackages__"],
+    deps = [
+        "//comm:compressor_kernels",
+        "//comm/compressors:codes",
+        "//core/device/cuda:launch_headers",
+    ],
+)
+
+cuda_kernels(
+    name = "one_bit_kernels",
+    srcs = ["one_bit_gpu.cu"],
+    hdrs = ["one_bit_means.h"],
+    visibility = ["//:__subpackages__"],
+    deps = [":kernels", "//core/device:host_device"],
 )

@@ -9,12 +9,9 @@
 // feedback sends the rest later, and that lag costs progress or stability. With `stretch`, the
 // two values move away from the chunk's mean until they carry all of its direction.
 #include <algorithm>
-#include <array>
 #include <bitset>
-#include <cmath>
 #include <cstdint>
 #include <cstring>
-#include <limits>
 #include <memory>
 
 #include "comm/compressor.h"
@@ -22,6 +19,8 @@
 #include "comm/compressors/messages.h"
 #include "comm/compressors/scratch.h"
 #include "comm/compressors/sign/one_bit.pb.h"
+#include "comm/compressors/sign/one_bit_means.h"
+#include "comm/compressors/sign/sign_gpu.h"
 #include "comm/compressors/sign/sign_kernel.h"
 #include "core/ops/ops.h"
 #include "core/registry.h"
@@ -32,7 +31,7 @@ namespace {
 
 using built_in::OneBitConfig;
 
-class OneBit final : public Compressor {
+class OneBit final : public Compressor, public OffersKernels {
  public:
   static absl::StatusOr<std::unique_ptr<Compressor>> Create(const OneBitConfig& config,
                                                             const Context&) {
@@ -77,6 +76,10 @@ class OneBit final : public Compressor {
   Residual residual() const override { return Residual::kBrief; }
   bool stretches() const override { return stretches_; }
 
+  std::unique_ptr<CompressorKernels> MakeKernels() const override {
+    return make_one_bit_kernels == nullptr ? nullptr : make_one_bit_kernels(chunk_, stretches_);
+  }
+
  private:
   static int64_t ChunkBytes(int64_t count, DType type) {
     return int64_t{2} * SizeOf(type) + PackedBytes(count, 1);
@@ -93,13 +96,6 @@ class OneBit final : public Compressor {
     return static_cast<int64_t>(ones);
   }
 
-  // `carried` is the squared norm of what the means leave of `centred`.
-  double StretchOf(Buffer centred, double carried) const {
-    constexpr double kMostStretch = 1.9;  // From 2 on, the error would outgrow the chunk.
-    if (!stretches_ || !(carried > 0)) return 1;
-    return std::clamp(ops::Dot(centred, centred) / carried, 1.0, kMostStretch);
-  }
-
   void EncodeChunk(Buffer values, Buffer centred, uint8_t* to) const {
     if (values.type == DType::kF32) {
       EncodeChunkAs<float>(values, centred, to);
@@ -110,32 +106,21 @@ class OneBit final : public Compressor {
 
   template <typename T>
   void EncodeChunkAs(Buffer values, Buffer centred, uint8_t* to) const {
-    std::array<T, 2> means;
-    uint8_t* const bits = to + sizeof(means);
+    uint8_t* const bits = to + sizeof(OneBitMeans<T>);
     const double mean = SubtractMean(values, centred);
-    // The distances from the mean have the same sum on both sides.
-    const double distances = TakeSigns(centred, bits) / 2;
-    const int64_t below = CountOnes(bits, PackedBytes(values.count, 1));
-    const int64_t above = values.count - below;
-    const double up = distances / std::max(static_cast<double>(above), 1.0);
-    const double down = distances / std::max(static_cast<double>(below), 1.0);
-    const double stretch = StretchOf(centred, distances * (up + down));
-    means[0] = static_cast<T>(mean + stretch * up);
-    means[1] = static_cast<T>(mean - stretch * down);
-    if (!std::isfinite(means[0]) || !std::isfinite(means[1])) {
-      means.fill(std::numeric_limits<T>::infinity());
-    }
-    std::memcpy(to, means.data(), sizeof(means));
+    const CentredSums sums{TakeSigns(centred, bits), stretches_ ? ops::Dot(centred, centred) : 0,
+                           CountOnes(bits, PackedBytes(values.count, 1))};
+    const auto means = OneBitMeans<T>::Of(mean, sums, values.count);
+    std::memcpy(to, &means, sizeof(means));
   }
 
   template <typename T>
   static bool AddChunk(const uint8_t* from, double weight, Buffer out) {
-    std::array<T, 2> means;
-    std::memcpy(means.data(), from, sizeof(means));
-    const bool are_ordered = means[0] >= means[1] && means[1] >= std::numeric_limits<T>::lowest();
-    if (!are_ordered) return false;  // This also refuses NaN.
+    OneBitMeans<T> means;
+    std::memcpy(&means, from, sizeof(means));
+    if (!means.are_ordered()) return false;
     const T factor = static_cast<T>(weight);
-    AddByBit(from + sizeof(means), factor * means[0], factor * means[1], out);
+    AddByBit(from + sizeof(means), factor * means.upper, factor * means.lower, out);
     return true;
   }
 

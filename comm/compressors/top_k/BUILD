@@ -1,6 +1,5 @@
 load("//core:plugin.bzl", "plugin_library")
-
-exports_files(["top_k_gpu.cu"], visibility = ["//tests/gpu:__pkg__"])
+load("//third_party/cuda:cuda_library.bzl", "cuda_kernels")
 
 plugin_library(
     name = "top_k",
@@ -29,5 +28,17 @@ plugin_library(
         "//core/ops",
         "//core/ops:number",
         "//core/ops:vector",
+    ],
+)
+
+cuda_kernels(
+    name = "kernels",
+    srcs = ["top_k_gpu.cu"],
+    hdrs = ["sender_weights.h", "top_k_gpu.h"],
+    visibility = ["//:__subpackages__"],
+    deps = [
+        "//comm:compressor_kernels",
+        "//comm/compressors:messages",
+        "//core/device/cuda:launch_headers",
     ],
 )

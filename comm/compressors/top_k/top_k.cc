@@ -62,10 +62,8 @@ class TopK final : public Compressor, public OffersKernels {
   }
 
   TopK(const TopKConfig& config, std::unique_ptr<Compressor> values)
-      : fraction_(config.fraction()),
-        chunk_(config.chunk()),
-        side_(config.tiles() ? SideOf(chunk_) : 0),
-        fixed_count_(config.fixed_count()),
+      : share_{config.chunk(), config.fraction(), config.fixed_count()},
+        side_(config.tiles() ? SideOf(config.chunk()) : 0),
         over_senders_(config.mean() == TopKConfig::SENDERS),
         values_(std::move(values)) {}
 
@@ -97,7 +95,7 @@ class TopK final : public Compressor, public OffersKernels {
     auto* const indices = static_cast<uint16_t*>(found.buffer().data);
     uint8_t* to = message.as<uint8_t>().data();
     for (int64_t begin = 0; begin < tensor.count; begin += chunk) {
-      const int64_t length = std::min(chunk, tensor.count - begin), kept = KeptOf(length);
+      const int64_t length = std::min(chunk, tensor.count - begin), kept = share_.KeptOf(length);
       if (tiling.height > 1) CopyTile(tiling, begin / chunk, values, tile.buffer());
       FindLargest(tiling.height > 1 ? tile.buffer() : values.Slice(begin, length), kept,
                   magnitudes.buffer().data, indices);
@@ -123,26 +121,21 @@ class TopK final : public Compressor, public OffersKernels {
       of_values = KernelsOf(*values_);
       if (of_values == nullptr) return nullptr;
     }
-    const auto kept = [this](int64_t length) { return KeptOf(length); };
-    return make_top_k_kernels({chunk_, kept, over_senders_, std::move(of_values)});
+    return make_top_k_kernels({share_, over_senders_, std::move(of_values)});
   }
 
  private:
   // Consecutive entries count as tiles of one row, of which the last may be cut short.
   Tiling ChunksOf(const TensorInfo& tensor) const {
-    return side_ > 0 ? TilingOf(tensor, side_) : Tiling{1, tensor.count, 1, chunk_};
-  }
-
-  // Returns how many entries are sent of a chunk that has `length`.
-  int64_t KeptOf(int64_t length) const {
-    return std::min(length, ShareOf(fraction_, fixed_count_ ? chunk_ : length));
+    return side_ > 0 ? TilingOf(tensor, side_) : Tiling{1, tensor.count, 1, share_.chunk};
   }
 
   // Returns the vector of all chosen values as a tensor. It has neither a shape nor a name.
   TensorInfo Chosen(const TensorInfo& tensor) const {
     const int64_t chunk = ChunksOf(tensor).tile_size();
     TensorInfo chosen;
-    chosen.count = tensor.count / chunk * KeptOf(chunk) + KeptOf(tensor.count % chunk);
+    chosen.count =
+        tensor.count / chunk * share_.KeptOf(chunk) + share_.KeptOf(tensor.count % chunk);
     return chosen;
   }
 
@@ -164,7 +157,7 @@ class TopK final : public Compressor, public OffersKernels {
       const int64_t length = std::min(chunk, tensor.count - begin);
       const int64_t corner = flat ? begin : tiling.Corner(begin / chunk);
       int previous = -1;
-      for (const int64_t end = i + KeptOf(length); i < end; ++i, from += kIndexBytes) {
+      for (const int64_t end = i + share_.KeptOf(length); i < end; ++i, from += kIndexBytes) {
         uint16_t index;
         std::memcpy(&index, from, kIndexBytes);
         if (index <= previous || index >= length) return false;
@@ -235,10 +228,8 @@ class TopK final : public Compressor, public OffersKernels {
     return true;
   }
 
-  const double fraction_;
-  const int64_t chunk_;
+  const TopKShare share_;
   const int64_t side_;  // of a full tile; 0 without tiles
-  const bool fixed_count_;
   const bool over_senders_;
   const std::unique_ptr<Compressor> values_;  // null: values are sent as they are
 };

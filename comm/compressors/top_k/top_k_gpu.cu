@@ -171,7 +171,7 @@ class TopKKernels final : public CompressorKernels {
     const Selection selection = SelectionOf(out.count);
     const Parts parts = PartsOf(out.count, out.type);
     Queue* const queue = CurrentQueue();
-    LinkedDevice()->Zero(scratch.data, parts.few, queue);
+    Zero(scratch.data, parts.few, queue);
     int32_t* const damaged = Data<int32_t>(scratch);
     const SenderWeights weights(messages);
     WithType(out, [&](auto zero) {
@@ -187,7 +187,7 @@ class TopKKernels final : public CompressorKernels {
         if (options_.values != nullptr) {
           const Source sent{1, few};
           few = {From(scratch, parts.few).data, selection.chosen(), out.type, Place::kDevice};
-          LinkedDevice()->Zero(few.data, few.bytes(), queue);
+          Zero(few.data, few.bytes(), queue);
           options_.values->AddDecoded({sent}, shared, few, From(scratch, parts.nested));
         }
         ForEach(AddChosen<T>{selection, Data<uint8_t>(message.values), Data<uint8_t>(few), senders,
@@ -214,9 +214,10 @@ class TopKKernels final : public CompressorKernels {
   }
 
   Selection SelectionOf(int64_t count) const {
-    const int64_t length = std::min(options_.chunk, count), chunks = (count + length - 1) / length;
+    const int64_t length = std::min(options_.share.chunk, count);
+    const int64_t chunks = (count + length - 1) / length;
     const int64_t last = count - (chunks - 1) * length;
-    return {chunks, length, options_.kept(length), last, options_.kept(last)};
+    return {chunks, length, options_.share.KeptOf(length), last, options_.share.KeptOf(last)};
   }
 
   static Buffer From(const Buffer& bytes, int64_t first) {

@@ -2,17 +2,28 @@
 #ifndef COMM_COMPRESSORS_TOP_K_TOP_K_GPU_H_
 #define COMM_COMPRESSORS_TOP_K_TOP_K_GPU_H_
 
+#include <algorithm>
 #include <cstdint>
-#include <functional>
 #include <memory>
 
 #include "comm/compressor_kernels.h"
+#include "comm/compressors/messages.h"
 
 namespace starling {
 
-struct TopKKernelOptions {
+struct TopKShare {
   int64_t chunk = 0;
-  std::function<int64_t(int64_t)> kept;  // of a chunk with so many entries
+  double fraction = 0;
+  bool fixed_count = false;
+
+  // Returns how many entries are sent of a chunk that has `length`.
+  int64_t KeptOf(int64_t length) const {
+    return std::min(length, ShareOf(fraction, fixed_count ? chunk : length));
+  }
+};
+
+struct TopKKernelOptions {
+  TopKShare share;
   bool over_senders = false;
   std::unique_ptr<CompressorKernels> values;  // null: values are sent as they are
 };

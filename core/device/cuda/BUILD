@@ -50,7 +50,7 @@ cuda_kernels(
     name = "script_sums",
     srcs = ["script_sums.cu"],
     hdrs = ["list_rules.cuh", "script_library.cuh", "tensor_lists.cuh"],
-    deps = [":launch_headers", "//core:buffer", "//core/device:elements"],
+    deps = [":launch_headers", "//core:buffer", "//core/device", "//core/device:elements"],
 )
 
 # The device with the host as the card, for tests.

@@ -109,26 +109,22 @@ inline bool IsAligned(const Buffer& buffer, int n) {
   return reinterpret_cast<uintptr_t>(buffer.data) % (n * SizeOf(buffer.type)) == 0;
 }
 
-inline device::Numbers NumbersOf(const Buffer& buffer) { return {buffer.data, buffer.type}; }
-
-// Returns `sources` for a kernel. CHECK-fails if there are more than device::Terms::kMost.
-inline device::Terms TermsOf(absl::Span<const Source> sources) {
-  device::Terms terms;
-  CHECK_LE(sources.size(), static_cast<size_t>(device::Terms::kMost))
-      << "kernels mix at most so many sources";
-  terms.count = static_cast<int>(sources.size());
-  for (int j = 0; j < terms.count; ++j) {
-    terms.values[j] = NumbersOf(sources[j].values);
-    terms.weight[j] = sources[j].weight;
-  }
-  return terms;
+inline void Zero(void* memory, int64_t bytes, Queue* queue) {
+  cudaMemsetAsync(memory, 0, bytes, StreamOf(queue));
 }
+
+inline device::Numbers NumbersOf(const Buffer& buffer) { return {buffer.data, buffer.type}; }
 
 // Calls use(terms) for consecutive portions of any number of sources.
 template <typename Use>
 void InPortions(absl::Span<const Source> sources, const Use& use) {
-  for (size_t first = 0; first < sources.size(); first += device::Terms::kMost) {
-    use(TermsOf(sources.subspan(first, device::Terms::kMost)));
+  device::Terms terms;
+  for (const Source& source : sources) {
+    terms.values[terms.count] = NumbersOf(source.values);
+    terms.weight[terms.count++] = source.weight;
+    if (terms.count < device::Terms::kMost && &source != &sources.back()) continue;
+    use(terms);
+    terms.count = 0;
   }
 }
 

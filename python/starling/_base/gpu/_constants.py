@@ -21,14 +21,5 @@ def kept(key: Hashable, device: torch.device, on_host: Callable[[], torch.Tensor
     return made
 
 
-def vector(values: tuple[float, ...], dtype: torch.dtype, device: torch.device) -> torch.Tensor:
-    key = repr(values), dtype  # -0.0 equals 0.0, but has another text.
-    return kept(key, device, lambda: torch.tensor(values, dtype=dtype, device="cpu"))
-
-
-def zeros(count: int, dtype: torch.dtype, device: torch.device) -> torch.Tensor:
-    return kept((count, dtype), device, lambda: torch.zeros(count, dtype=dtype, device="cpu"))
-
-
 def release() -> None:
     _kept.clear()

@@ -4,6 +4,7 @@ import functools
 import itertools
 import math
 from collections.abc import Callable
+from typing import Any
 
 import torch
 
@@ -11,10 +12,19 @@ from starling import _engine
 from starling._base._errors import ConfigError, RunError
 from starling._base.gpu import _kernel_library, _kernels, _list_kernels
 from starling._base.gpu._tile_codec import TileCodec
+from starling._base.gpu._vector_kernels import VectorKernels
 
 _SHAPES = [64, 132], [9], [37, 21]
 _SIZES = [*map(math.prod, _SHAPES)]
 _BITS = {torch.float32: 4, torch.bfloat16: 2, torch.float16: 3, torch.float64: 8}
+_CONFIGS: dict[str, dict[str, Any]] = {
+    "hadamard": {"bits": 3},
+    "one_bit": {"chunk": 64, "stretch": True},
+    "quantize": {"bits": 3, "chunk": 100, "rounding": "STOCHASTIC"},
+    "random_k": {"fraction": 0.3},
+    "sign": {},
+    "top_k": {"chunk": 200, "fraction": 0.1, "fixedCount": True, "mean": "SENDERS"},
+}
 
 # It takes four vectors on one device, and returns its results.
 _Case = Callable[[torch.Tensor], list[torch.Tensor]]
@@ -35,6 +45,16 @@ def _codec(vectors: torch.Tensor) -> list[torch.Tensor]:
     message = codec.encode(vectors[0], 0)
     codec.decode_mean([message, message], 0, vectors[0])
     return [message, vectors]
+
+
+def _compressor(name: str, vectors: torch.Tensor) -> list[torch.Tensor]:
+    # Sums of whole numbers are exact, in the GPU's order as in the host's.
+    wide = vectors[:2, :513].to(torch.promote_types(vectors.dtype, torch.float32)).mul(16).round()
+    kernels = VectorKernels(name, _CONFIGS[name])
+    aligned, unaligned = wide[0, :512], wide[1, :512]
+    messages = [kernels.encode(values, (1, 2), (3, 4)) for values in (aligned, unaligned)]
+    kernels.add_decoded([*zip([0.5, 0.25], messages, strict=True)], (1, 2), aligned)
+    return [*messages, aligned]
 
 
 def _weighted_sums(vectors: torch.Tensor) -> list[torch.Tensor]:
@@ -67,6 +87,7 @@ def _other_rules(vectors: torch.Tensor) -> list[torch.Tensor]:
 
 CASES: dict[str, _Case] = {
     _kernels.COMPRESSOR: _codec,
+    **{name: functools.partial(_compressor, name) for name in _CONFIGS},
     "weighted sums": _weighted_sums,
     "AccumAdamW": _accum_adam,
     "the other optimizers": _other_rules,

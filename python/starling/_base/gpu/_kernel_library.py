@@ -19,6 +19,9 @@ _LIBRARY = Path(__file__).with_name("kernels.cuda.so")
 TYPES = {torch.float32: 0, torch.float64: 1, torch.float16: 2, torch.bfloat16: 3}  # as DType
 _defining = threading.Lock()  # Lanes have threads of their own.
 
+Stream = Sequence[int]  # the lower and the upper half of a random stream's key
+Terms = Sequence[tuple[float, torch.Tensor]]  # each a weight and a message
+
 
 class _ScriptStream(ctypes.Structure):
     """That of script_library.cuh."""
@@ -43,13 +46,33 @@ def array(kind: Any, values: Sequence[float]) -> Any:
     return (kind * len(values))(*values)
 
 
+def key_of(stream: Stream) -> int:
+    return stream[0] | stream[1] << 32
+
+
+def terms_for_kernel(weights: Sequence[float], messages: Sequence[torch.Tensor]) -> list[object]:
+    """Returns the three arguments of MessagesAt in script_library.cuh."""
+    addresses = array(ctypes.c_void_p, [message.data_ptr() for message in messages])
+    return [addresses, array(ctypes.c_double, weights), len(messages)]
+
+
+def terms_for_host(
+    weights: Sequence[float], messages: Sequence[torch.Tensor]
+) -> list[tuple[float, int]]:
+    return [*zip(weights, map(torch.Tensor.data_ptr, messages), strict=True)]
+
+
+def function(name: str, result_type: Any) -> Any:
+    found = getattr(_library(), name)
+    found.restype = result_type
+    return found
+
+
 def launch(name: str, device: torch.device, *arguments: object) -> None:
     """Calls a function of the library, which starts its kernels on torch's current stream."""
-    function = getattr(_library(), name)
-    function.restype = ctypes.c_char_p
     with torch.cuda.device(device):
         where = _ScriptStream(torch.cuda.current_stream().cuda_stream, torch.cuda.current_device())
-        error = function(ctypes.byref(where), *arguments)
+        error = function(name, ctypes.c_char_p)(ctypes.byref(where), *arguments)
     if error is not None:
         raise RunError(f"the kernel {name} has not started: {error.decode()}")
 

@@ -1,23 +1,40 @@
-"""The compressor tiled_hadamard for tensors on the host or, by script_kernels.cu, on a GPU."""
+"""The blockwise compressors for tensors on the host or, by script_blocks.cu, on a GPU."""
 
 import ctypes
 import functools
 from collections.abc import Sequence
+from typing import Any, NamedTuple
 
 import torch
 
 from starling import _engine
-from starling._base.gpu._kernel_library import TYPES, array, launch, operator
+from starling._base.gpu._kernel_library import (
+    TYPES,
+    Stream,
+    Terms,
+    array,
+    key_of,
+    launch,
+    operator,
+    terms_for_host,
+    terms_for_kernel,
+)
 
 COMPRESSOR = "tiled_hadamard"
-NUMBERS_PER_RUN = 9  # of a BlockRun (comm/blockwise_compressor.h)
-
-Runs = Sequence[int]
-Stream = Sequence[int]  # the lower and the upper half of a random stream's key
+_NUMBERS_PER_RUN = 9  # of a BlockRun (comm/blockwise_compressor.h)
 
 
-class _TileCall(ctypes.Structure):
-    """That of comm/compressors/tiled_hadamard/script_kernels.cu."""
+class Blocks(NamedTuple):
+    """Which blocks of a flat tensor a message has, and how they are encoded."""
+
+    runs: Sequence[int]
+    bits: int
+    signs: Stream
+    compressor: str = COMPRESSOR
+
+
+class _BlockCall(ctypes.Structure):
+    """That of comm/compressors/script_blocks.cu."""
 
     _fields_ = (
         ("runs", ctypes.POINTER(ctypes.c_int64)),
@@ -26,101 +43,80 @@ class _TileCall(ctypes.Structure):
         ("values", ctypes.c_void_p),
         ("type", ctypes.c_int32),
         ("bits", ctypes.c_int32),
+        ("is_tiled", ctypes.c_bool),
     )
 
 
 @functools.cache
-def host_codec(bits: int) -> _engine.BlockCodec:
-    return _engine.BlockCodec(COMPRESSOR, bits, False)
+def host_codec(bits: int, compressor: str = COMPRESSOR) -> _engine.BlockCodec:
+    return _engine.BlockCodec(compressor, bits, False)
 
 
-def _key(stream: Stream) -> int:
-    return stream[0] | stream[1] << 32
-
-
-def _launch(
-    name: str, values: torch.Tensor, runs: Runs, bits: int, stream: Stream, *more: object
-) -> None:
-    call = _TileCall(
-        runs=array(ctypes.c_int64, runs),
-        run_count=len(runs) // NUMBERS_PER_RUN,
-        shared=_key(stream),
+def _launch(name: str, values: torch.Tensor, blocks: Blocks, *more: object) -> None:
+    call = _BlockCall(
+        runs=array(ctypes.c_int64, blocks.runs),
+        run_count=len(blocks.runs) // _NUMBERS_PER_RUN,
+        shared=key_of(blocks.signs),
         values=values.data_ptr(),
         type=TYPES[values.dtype],
-        bits=bits,
+        bits=blocks.bits,
+        is_tiled=blocks.compressor == COMPRESSOR,
     )
     launch(name, values.device, ctypes.byref(call), *more)
 
 
-def _encode_on_gpu(
-    values: torch.Tensor, message: torch.Tensor, runs: Runs, bits: int, stream: Stream
+# An operator takes the fields of Blocks one by one.
+
+
+def _encode_on_gpu(values: torch.Tensor, message: torch.Tensor, *blocks: Any) -> None:
+    _launch("StarlingEncodeBlocks", values, Blocks(*blocks), ctypes.c_void_p(message.data_ptr()))
+
+
+def _encode_on_host(values: torch.Tensor, message: torch.Tensor, *blocks: Any) -> None:
+    runs, bits, signs, compressor = blocks
+    host_codec(bits, compressor).encode(
+        runs, values.data_ptr(), TYPES[values.dtype], key_of(signs), message.data_ptr()
+    )
+
+
+def _decode_on_gpu(
+    messages: list[torch.Tensor], out: torch.Tensor, weights: list[float], adds: bool, *blocks: Any
 ) -> None:
-    _launch("StarlingEncodeTiles", values, runs, bits, stream, ctypes.c_void_p(message.data_ptr()))
+    terms = terms_for_kernel(weights, messages)
+    _launch("StarlingDecodeBlocks", out, Blocks(*blocks), *terms, ctypes.c_bool(adds))
 
 
-def _encode_on_host(
-    values: torch.Tensor, message: torch.Tensor, runs: Runs, bits: int, stream: Stream
+def _decode_on_host(
+    messages: list[torch.Tensor], out: torch.Tensor, weights: list[float], adds: bool, *blocks: Any
 ) -> None:
-    kind = TYPES[values.dtype]
-    host_codec(bits).encode(runs, values.data_ptr(), kind, _key(stream), message.data_ptr())
+    runs, bits, signs, compressor = blocks
+    terms = terms_for_host(weights, messages)
+    host_codec(bits, compressor).decode(
+        runs, terms, key_of(signs), adds, out.data_ptr(), TYPES[out.dtype]
+    )
 
 
-def _decode_on_gpu(  # noqa: PLR0917 (The dispatcher passes all arguments by position.)
-    messages: Sequence[torch.Tensor],
-    out: torch.Tensor,
-    runs: Runs,
-    bits: int,
-    stream: Stream,
-    weights: Sequence[float],
-    adds: bool,
-) -> None:
-    addresses = array(ctypes.c_void_p, [message.data_ptr() for message in messages])
-    terms = addresses, array(ctypes.c_double, weights), len(messages)
-    _launch("StarlingDecodeTiles", out, runs, bits, stream, *terms, ctypes.c_bool(adds))
-
-
-def _decode_on_host(  # noqa: PLR0917
-    messages: Sequence[torch.Tensor],
-    out: torch.Tensor,
-    runs: Runs,
-    bits: int,
-    stream: Stream,
-    weights: Sequence[float],
-    adds: bool,
-) -> None:
-    sources = [*zip(weights, map(torch.Tensor.data_ptr, messages), strict=True)]
-    host_codec(bits).decode(runs, sources, _key(stream), adds, out.data_ptr(), TYPES[out.dtype])
-
-
-_FORMAT = "int[] runs, int bits, int[] stream"
-_encode_tiles = operator(
-    "encode_tiles", f"Tensor values, Tensor(a!) message, {_FORMAT}", _encode_on_host, _encode_on_gpu
+_BLOCKS = "int[] runs, int bits, int[] signs, str compressor"
+_encode = operator(
+    "encode_blocks",
+    f"Tensor values, Tensor(a!) message, {_BLOCKS}",
+    _encode_on_host,
+    _encode_on_gpu,
 )
-_decode_tiles = operator(
-    "decode_tiles",
-    f"Tensor[] messages, Tensor(a!) out, {_FORMAT}, float[] weights, bool adds",
+_decode = operator(
+    "decode_blocks",
+    f"Tensor[] messages, Tensor(a!) out, float[] weights, bool adds, {_BLOCKS}",
     _decode_on_host,
     _decode_on_gpu,
 )
 
 
-def encode_tiles(
-    values: torch.Tensor, message: torch.Tensor, runs: Runs, bits: int, stream: Stream
-) -> None:
+def encode_blocks(values: torch.Tensor, message: torch.Tensor, blocks: Blocks) -> None:
     """As BlockCodec::EncodeBlocks, for flat tensors."""
-    _encode_tiles(values, message, runs, bits, stream)
+    _encode(values, message, *blocks)
 
 
-def decode_tiles(
-    terms: Sequence[tuple[float, torch.Tensor]],
-    out: torch.Tensor,
-    runs: Runs,
-    bits: int,
-    stream: Stream,
-    *,
-    adds: bool,
-) -> None:
-    """As BlockCodec::DecodeBlocks. Each term is a weight and a message."""
-    weights = [weight for weight, _ in terms]
-    messages = [message for _, message in terms]
-    _decode_tiles(messages, out, runs, bits, stream, weights, adds)
+def decode_blocks(terms: Terms, out: torch.Tensor, blocks: Blocks, *, adds: bool) -> None:
+    """As BlockCodec::DecodeBlocks."""
+    weights, messages = map(list, zip(*terms, strict=True))
+    _decode(messages, out, weights, adds, *blocks)

@@ -20,15 +20,17 @@ class TileCodec:
         self._runs = _kernels.host_codec(bits).runs(tensors)
         self.message_bytes = _kernels.host_codec(bits).bytes(tensors, False)
 
+    def _blocks(self, seed: int) -> _kernels.Blocks:
+        return _kernels.Blocks(self._runs, self._bits, _engine.signs_of_seed(seed))
+
     def encode(self, values: torch.Tensor, seed: int) -> torch.Tensor:
         message = values.new_empty(self.message_bytes, dtype=torch.uint8)
-        _kernels.encode_tiles(values, message, self._runs, self._bits, _engine.signs_of_seed(seed))
+        _kernels.encode_blocks(values, message, self._blocks(seed))
         return message
 
     def decode_mean(self, messages: Sequence[torch.Tensor], seed: int, out: torch.Tensor) -> None:
         terms = [(1 / len(messages), message) for message in messages]
-        stream = _engine.signs_of_seed(seed)
-        _kernels.decode_tiles(terms, out, self._runs, self._bits, stream, adds=False)
+        _kernels.decode_blocks(terms, out, self._blocks(seed), adds=False)
 
 
 def ms_per_entry(device: torch.device, entries: int) -> float:
