@@ -13,7 +13,7 @@ from starling._auto._choice import Job, LocalSteps, Measurement
 from starling._auto._worker_times import WorkerTimes
 from starling._base.gpu import _instants
 from starling._base.gpu._tile_codec import TileCodec
-from starling._comm import _waits
+from starling._comm._accounting import totals
 from starling._comm._process_group_communicator import ProcessGroupCommunicator
 from starling._method.engine._session import Session
 from starling._method.engine._stepper import Stepper
@@ -71,7 +71,7 @@ class FakeMachine:
     def _await_exchange(self, real, session):
         real(session)
         if mb := self._mb_in_flight.pop(session, 0):
-            with _waits.waiting():
+            with totals.waiting():
                 self.wall_ms += ROUND_TRIP_MS + mb * MS_PER_MB
             self.compute(DECODING_MS)
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from starling._base.gpu import _instants
-from starling._comm import _waits
+from starling._comm._accounting import Waits, totals
 from starling._method.engine._session import Session
 
 
@@ -40,7 +40,7 @@ class Span(NamedTuple):
 
     begin: Timestamp
     end: Timestamp
-    waits: _waits.Waits  # for the other processes of one job
+    waits: Waits  # for the other processes of one job
 
     def has_passed(self) -> bool:
         return _instants.has_passed(self.end.instant)
@@ -68,8 +68,8 @@ class SpanTimer:
         begin = Timestamp.now(session)
         if session.membership.agent:  # It has counted the waits that matter.
             yield
-            waits: _waits.Waits = []
+            waits: Waits = []
         else:
-            with _waits.recorded(session.parameters.device) as waits:
+            with totals.recorded(session.parameters.device) as waits:
                 yield
         self.span = Span(begin, Timestamp.now(session), waits)

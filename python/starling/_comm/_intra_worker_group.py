@@ -16,7 +16,8 @@ from starling._base import _torch_internals
 from starling._base._errors import Error, RunError
 from starling._base.gpu import _device
 from starling._base.gpu._pieces import pieces
-from starling._comm import _gloo_threads, _waits
+from starling._comm import _gloo_threads
+from starling._comm._accounting import totals
 from starling._comm._worker_mesh import WorkerMesh
 
 _T = TypeVar("_T")
@@ -127,7 +128,7 @@ class IntraWorkerGroup:
         else:
             self._call(_torch_internals.ALL_GATHER_INTO_TENSOR, rows.view(-1), rows[self.rank])
 
-    @_waits.waiting()  # Its values are small, so its time is that of the slowest process.
+    @totals.waiting()  # Its values are small, so its time is that of the slowest process.
     def _all_gather(self, tensor: torch.Tensor) -> list[torch.Tensor]:
         is_small = tensor.numel() * tensor.element_size() <= _SLOT_BYTES
         if self.device == _HOST and is_small:

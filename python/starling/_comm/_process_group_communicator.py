@@ -20,12 +20,12 @@ from starling._base._errors import RunError
 from starling._base._torch_internals import without_nccl_watchdog
 from starling._base.gpu import _batches, _device
 from starling._base.gpu._pieces import pieces
-from starling._comm import _failure_attribution, _gloo_threads, _waits, _watchdog
+from starling._comm import _failure_attribution, _gloo_threads, _watchdog
 from starling._comm._communicator import Call, Communicator
 from starling._comm._group_pool import ProcessGroupLease
 from starling._comm._script_group_timeouts import ScriptGroupTimeouts
 from starling._comm._stream_timeouts import InFlight, StreamTimeoutMonitor
-from starling._comm._totals import totals
+from starling._comm._accounting import totals
 from starling._comm._worker_mesh import WorkerMesh
 
 _T = TypeVar("_T")
@@ -353,7 +353,7 @@ class ProcessGroupCommunicator(Communicator):
         if _timeline.recording is not None or self._pending[handle].staged_receives:
             self.wait(handle)
         else:
-            with _waits.waiting():
+            with totals.waiting():
                 self._await_works(self._pending[handle])
             del self._pending[handle]
 
@@ -381,7 +381,7 @@ class ProcessGroupCommunicator(Communicator):
         exchange = self._pending[handle]
         with _timeline.span(_timeline.WAIT):
             stream = self._stream_for(exchange)
-            with _waits.waiting(), _device.on_stream(stream):
+            with totals.waiting(), _device.on_stream(stream):
                 self._await_works(exchange)
                 # The host is about to read the values, or to post a collective that torch's
                 # watchdog times.

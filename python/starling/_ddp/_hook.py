@@ -200,7 +200,9 @@ class GradientHook:
         self._sums = []
         self.is_in_pass = False
         handles = [one.handle for one in sums]
-        if (sample := self.compression.take_sample()) is not None:
+        compresses = self._quantized is not None or self._sends_bfloat16
+        sample = self.compression.take_sample() if compresses else None
+        if sample is not None:
             handles.append(self.transport.start_step_sum(sample))
         if self._quantized is not None:
             self._quantized.finish()
@@ -209,7 +211,7 @@ class GradientHook:
         for gradients, sent, _ in sums:
             if sent is not gradients:
                 gradients.copy_(sent)
-        if self._quantized is not None or self._sends_bfloat16:
+        if compresses:
             self.compression.end_pass(sample, self._divisor)
         self.passes += 1
         self.begin_step(self.current_pass.step, self.current_pass.number + 1)

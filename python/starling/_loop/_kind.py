@@ -13,7 +13,7 @@ from starling._loop._first_step import StepCounter
 from starling._loop._regimes import Regimes
 from starling._loop._stop import Stop
 from starling._loop._training import Training
-from starling._method._step_clock import StepClock
+from starling._comm._accounting import StepClock
 from starling._method.engine._session import Session
 from starling._method.plan._options import Options
 from starling._profiling._profile import Profiler

@@ -33,7 +33,7 @@ from starling._loop._step_tokens import StepTokens
 from starling._loop._stop import Stop
 from starling._loop._synchronous import SynchronousTraining
 from starling._loop._training import Training
-from starling._method._step_clock import StepClock
+from starling._comm._accounting import StepClock
 from starling._method.engine._schedule import read_choices
 from starling._method.engine._session import Session
 from starling._method.engine._tokens import checked_count

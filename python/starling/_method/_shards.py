@@ -9,7 +9,7 @@ import torch.distributed as dist
 
 from starling._base._errors import ConfigError
 from starling._base.gpu import _batches
-from starling._comm import _waits
+from starling._comm._accounting import totals
 from starling._comm._worker_mesh import ranks_of
 from starling._model._parameters import Parameters, is_sharded
 
@@ -63,7 +63,7 @@ class SumOverShards:
             is_on_host = "gloo" in str(dist.get_backend(group))
             local_sums = sums if is_on_host else _batches.upload(sums, self._device)
             parts = [torch.empty_like(local_sums) for _ in range(dist.get_world_size(group))]
-            with _waits.waiting():
+            with totals.waiting():
                 dist.all_gather(parts, local_sums, group)  # An all-reduce would add in any order.
             sums = torch.stack(parts).cpu().sum(0)
         return sums.tolist()

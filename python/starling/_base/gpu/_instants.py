@@ -4,18 +4,16 @@ import time
 
 import torch
 
-from starling._base.gpu import _device
-
 Instant = float | torch.cuda.Event
 
 
 def now(device: torch.device) -> Instant:
     """Returns the time at which the device will have done all that the current stream holds."""
-    stream = _device.stream(device)
-    if stream is None:
+    if device.type == "cpu":
         return time.perf_counter()
-    event: torch.cuda.Event = getattr(torch, device.type).Event(enable_timing=True)
-    event.record(stream)
+    runtime = getattr(torch, device.type)
+    event: torch.cuda.Event = runtime.Event(enable_timing=True)
+    event.record(runtime.current_stream(device))
     return event
 
 
