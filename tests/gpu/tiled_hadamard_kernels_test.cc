@@ -93,13 +93,13 @@ TEST_F(TiledHadamardKernelsTest, EveryTypeAndWidthOnAwkwardGradients) {
   }
 }
 
-// Aligned tiles of the whole width have code of their own, with a shorter way if no entry is 0.
-TEST_F(TiledHadamardKernelsTest, WideTilesOfEvenAndOddHeightsWithAndWithoutZeros) {
+// Aligned tiles of 128 by 128 entries have code of their own.
+TEST_F(TiledHadamardKernelsTest, WholeTilesWithAndWithoutZeros) {
   constexpr int64_t kColumns = 128;
   for (int seed = 0; seed < 10; ++seed) {
     SCOPED_TRACE(seed);
     const AwkwardGradients awkward(seed);
-    const int64_t rows = 5 + 15 * seed;
+    const int64_t rows = 127 + seed;
     std::vector<double> values = awkward.OfWorker(0, seed % 2 == 1);
     values.resize(rows * kColumns, 1);
     std::vector<Twins> gradients;

@@ -86,12 +86,11 @@ __global__ void __launch_bounds__(cuda::kThreads, kTilesPerProcessor)
                 uint8_t* all_bytes) {
   __shared__ SharedScales scales;
   const OwnTile own(launched);
-  const Tile& tile = own.tile;
   uint8_t* const message = all_bytes + own.byte;
   if (own.is_vector) {
-    return EncodeVector<kType>(values + own.offset + tile.corner, tile.width, message);
+    return EncodeVector<kType>(values + own.offset + own.tile.corner, own.tile.width, message);
   }
-  WithEntries<kType>(tile, values + own.offset, [&](const auto& entries) {
+  WithEntries<kType>(own.tile, values + own.offset, [&](const Tile& tile, const auto& entries) {
     scales.Find(tile, entries, message);
     for (int first = 0; first < tile.blocks(); first += kBlocksAtOnce) {
       const int block = BlockOfThread(first);
@@ -157,12 +156,11 @@ __global__ void __launch_bounds__(cuda::kThreads, kTilesPerProcessor)
                 const __grid_constant__ Messages messages, bool adds, RawOf<kType>* out) {
   using T = SumOf<kType>;
   const OwnTile own(launched);
-  const Tile& tile = own.tile;
   if (own.is_vector) {
-    return DecodeVector<kType>(messages, own.byte, adds, tile.width,
-                               out + own.offset + tile.corner);
+    return DecodeVector<kType>(messages, own.byte, adds, own.tile.width,
+                               out + own.offset + own.tile.corner);
   }
-  WithEntries<kType>(tile, out + own.offset, [&](const auto& entries) {
+  WithEntries<kType>(own.tile, out + own.offset, [&](const Tile& tile, const auto& entries) {
     for (int first = 0; first < tile.blocks(); first += kBlocksAtOnce) {
       const int block = BlockOfThread(first);
       const int begin = block * hadamard::kBlock;

@@ -62,9 +62,10 @@ struct Position {
   int column;
 };
 
-// The entries of a tile, numbered row by row. `kPacked` says that each kOwn of them lie in one row,
-// at an address from which they can be loaded at once.
-template <DType kType, bool kPacked>
+// The entries of a tile, numbered row by row. `kWhole` says that it has kMostColumns rows and
+// columns, and that kOwn entries can be loaded at once. Most tiles are such, and need no bounds or
+// divisions.
+template <DType kType, bool kWhole>
 class TileEntries {
  public:
   __device__ TileEntries(const Tile& tile, RawOf<kType>* corner)
@@ -80,8 +81,8 @@ class TileEntries {
     const Position of_first = PositionOf(first);
 #pragma unroll
     for (int own = 0; own < kOwn; ++own) {
-      if ((kPacked ? first : first + own) >= count_) continue;
-      use(own, kPacked ? Position{of_first.row, of_first.column + own} : PositionOf(first + own));
+      if (!kWhole && first + own >= count_) continue;
+      use(own, kWhole ? Position{of_first.row, of_first.column + own} : PositionOf(first + own));
     }
   }
 
@@ -89,8 +90,8 @@ class TileEntries {
   template <typename T>
   __device__ void Load(int first, T (&values)[kOwn]) const {
     device::Pack<RawOf<kType>, kOwn> raw = {};
-    if constexpr (kPacked) {
-      if (first < count_) raw = device::Load<kOwn>(AddressOf(PositionOf(first)));
+    if constexpr (kWhole) {
+      raw = device::Load<kOwn>(AddressOf(PositionOf(first)));
     } else {
       ForEach(first, [&](int own, Position position) { raw.v[own] = *AddressOf(position); });
     }
@@ -103,8 +104,8 @@ class TileEntries {
     device::Pack<RawOf<kType>, kOwn> raw;
 #pragma unroll
     for (int own = 0; own < kOwn; ++own) raw.v[own] = ToRaw<kType>(values[own]);
-    if constexpr (kPacked) {
-      if (first < count_) device::Store(raw, AddressOf(PositionOf(first)));
+    if constexpr (kWhole) {
+      device::Store(raw, AddressOf(PositionOf(first)));
     } else {
       ForEach(first, [&](int own, Position position) { *AddressOf(position) = raw.v[own]; });
     }
@@ -116,6 +117,8 @@ class TileEntries {
   static_assert(kMostEntries * kMostColumns <= 1 << kShift);
 
   __device__ Position PositionOf(int entry) const {
+    constexpr auto kWidth = static_cast<uint32_t>(kMostColumns);
+    if (kWhole) return {static_cast<int>(entry / kWidth), static_cast<int>(entry % kWidth)};
     const auto row = static_cast<int>(static_cast<uint32_t>(entry) * reciprocal_ >> kShift);
     return {row, entry - row * width_};
   }
@@ -131,15 +134,17 @@ class TileEntries {
   const uint32_t reciprocal_;
 };
 
-// Calls `use` with the tile's TileEntries.
+// Calls `use` with the tile, whose sides may be constants, and with its TileEntries.
 template <DType kType, typename Use>
 __device__ void WithEntries(const Tile& tile, RawOf<kType>* tensor, const Use& use) {
+  constexpr int kSide = kMostColumns;
+  static_assert(kSide * kSide == kMostEntries);
   RawOf<kType>* const corner = tensor + tile.corner;
   const bool is_aligned = reinterpret_cast<uintptr_t>(corner) % (kOwn * sizeof(*corner)) == 0;
-  if (is_aligned && tile.stride % kOwn == 0) {
-    use(TileEntries<kType, true>(tile, corner));
+  if (is_aligned && tile.stride % kOwn == 0 && tile.height == kSide && tile.width == kSide) {
+    use(Tile{tile.corner, tile.stride, kSide, kSide}, TileEntries<kType, true>(tile, corner));
   } else {
-    use(TileEntries<kType, false>(tile, corner));
+    use(tile, TileEntries<kType, false>(tile, corner));
   }
 }
 
