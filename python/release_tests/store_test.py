@@ -90,6 +90,11 @@ class WithTimeoutTest(unittest.TestCase):
             self.assertIsNone(_store.with_timeout(mock.Mock(side_effect=RuntimeError), 60))
         uncaught.assert_not_called()
 
+    def test_it_makes_the_call_while_an_exiting_python_starts_no_thread(self):
+        refusal = RuntimeError("can't create new thread at interpreter shutdown")
+        with mock.patch.object(threading.Thread, "start", side_effect=refusal):
+            self.assertEqual(_store.with_timeout(lambda: 7, 60), 7)
+
     def test_a_call_that_hangs_is_abandoned(self):
         released = threading.Event()
         self.addCleanup(released.set)

@@ -7,7 +7,6 @@ import datetime
 import functools
 import itertools
 import math
-import threading
 import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import NoReturn, TypeVar
@@ -17,6 +16,7 @@ import torch.distributed as dist
 
 from starling._base import _timeline
 from starling._base._errors import RunError
+from starling._base._threads import start_or_call
 from starling._base._torch_internals import without_nccl_watchdog
 from starling._base.gpu import _batches, _device
 from starling._base.gpu._pieces import pieces
@@ -537,11 +537,9 @@ class ProcessGroupCommunicator(Communicator):
                 works.append(post([self._byte()], self._group_ranks[worker], _CLOSE_TAG))
         groups = [group for _, group in self._all_groups()]
         if self._is_abandoned:
-            thread = threading.Thread(
-                target=_await_close, args=(works, groups), name="starling-close"
-            )
-            thread.start()
-            thread.join(_ABANDON_SECONDS)
+            await_close = functools.partial(_await_close, works, groups)
+            join = start_or_call(await_close, "starling-close", is_daemon=False)
+            join(_ABANDON_SECONDS)
         else:
             _await_close(works, groups)
 

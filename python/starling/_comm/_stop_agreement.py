@@ -14,7 +14,7 @@ import threading
 import torch.distributed as dist
 
 from starling._base._errors import RunError
-from starling._comm._store import JobStore, poll, with_timeout
+from starling._comm._store import TIMEOUT_SECONDS, JobStore, poll, with_timeout
 from starling._comm._worker_mesh import WorkerMesh
 
 _TICK_SECONDS = 0.2
@@ -141,7 +141,7 @@ class StopAgreement:
     def close(self) -> None:
         """Leaves an answer for workers that are behind, and may yet be asked to stop."""
         self._closed.set()
-        with_timeout(self._thread.join)
+        self._thread.join(TIMEOUT_SECONDS)
         with_timeout(self._answer_before_exit)
 
     def _answer_before_exit(self) -> None:

@@ -10,7 +10,6 @@ Python's heap if another thread runs.
 
 import contextlib
 import math
-import threading
 import time
 from collections.abc import Callable
 from typing import TypeVar
@@ -18,6 +17,7 @@ from typing import TypeVar
 import torch.distributed as dist
 
 from starling._base import _torch_internals
+from starling._base._threads import start_or_call
 
 _T = TypeVar("_T")
 
@@ -117,7 +117,6 @@ def with_timeout(function: Callable[[], _T], seconds: float = TIMEOUT_SECONDS) -
         with contextlib.suppress(RuntimeError, ValueError):
             result = function()
 
-    thread = threading.Thread(target=call, daemon=True)
-    thread.start()
-    thread.join(seconds)
+    join = start_or_call(call)
+    join(seconds)
     return result

@@ -18,6 +18,7 @@ import torch.distributed as dist
 
 from starling._base import _torch_internals
 from starling._base._errors import RunError
+from starling._base._threads import start_or_call
 from starling._base.gpu import _capture
 from starling._comm._store import poll, with_timeout
 from starling._comm._watchdog import CommProgress, Wait
@@ -149,11 +150,9 @@ class StreamTimeoutMonitor:
         if is_waiting and len(self._progress.mesh.worker_ranks) > 1:
             with_timeout(lambda: self._progress.store.add(self._undefined_values_key))
         # In parallel, because NCCL's abort of one communicator may wait for another's kernel.
-        threads = [threading.Thread(target=group.abort, daemon=True) for group in groups]
-        for thread in threads:
-            thread.start()
-        for thread in threads:
-            thread.join()
+        joins = [start_or_call(group.abort) for group in groups]
+        for join in joins:
+            join(None)
 
     def close(self) -> None:
         self._stop.set()
