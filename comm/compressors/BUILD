@@ -36,29 +36,13 @@ starling_library(name = "scratch", deps = ["//core:buffer"])
 
 starling_test(name = "scratch_test", deps = [":scratch", "//core:buffer"])
 
-# The C functions through which a script launches the compressors' kernels.
-
 cuda_kernels(
-    name = "script_blocks",
-    srcs = ["script_blocks.cu"],
+    name = "script_compressors",
+    srcs = ["script_compressors.cu"],
     visibility = ["//python/native:__pkg__"],
     deps = [
-        "//comm/compressors/hadamard:kernels",
-        "//comm/compressors/tiled_hadamard:gpu_codec",
-        "//core/device/cuda:script_sums",
-    ],
-)
-
-cuda_kernels(
-    name = "script_vectors",
-    srcs = ["script_vectors.cu"],
-    visibility = ["//python/native:__pkg__"],
-    deps = [
-        "//comm/compressors/hadamard:kernels",
-        "//comm/compressors/quantize:kernels",
-        "//comm/compressors/random_k:kernels",
-        "//comm/compressors/sign:kernels",
-        "//comm/compressors/top_k:kernels",
+        "//comm:blockwise_compressor",
+        "//comm:compressor_kernels",
         "//core/device/cuda:script_sums",
     ],
 )

@@ -103,7 +103,8 @@ cc_library(
 KERNELS = {
     "accum_adam": "//optim/optimizers/accum_adam:script_accum_adam",
     "adam": "//optim/optimizers/adam:script_adam",
-    "blocks": "//comm/compressors:script_blocks",
+    "codec": "//comm/compressors/tiled_hadamard:script_kernels",
+    "compressors": "//comm/compressors:script_compressors",
     "hadamard": "//comm/compressors/hadamard:kernels",
     "one_bit": "//comm/compressors/sign:one_bit_kernels",
     "quantize": "//comm/compressors/quantize:kernels",
@@ -113,7 +114,6 @@ KERNELS = {
     "sign_sgd": "//optim/optimizers/sign_sgd:script_sign_sgd",
     "sums": "//core/device/cuda:script_sums",
     "top_k": "//comm/compressors/top_k:kernels",
-    "vectors": "//comm/compressors:script_vectors",
 }
 
 # It needs a CUDA toolkit, but not --config=cuda.

@@ -209,4 +209,11 @@ std::unique_ptr<CompressorKernels> Make(int bits) {
 [[maybe_unused]] const bool is_linked = (make_hadamard_kernels = Make, true);
 
 }  // namespace
+
+// For comm/compressors/script_compressors.cu.
+extern "C" CompressorKernels* StarlingHadamardKernels(int bits) {
+  return new HadamardKernels(bits);
+}
+extern "C" BlockCodec* StarlingHadamardCodec(int bits) { return new HadamardKernels(bits); }
+
 }  // namespace starling::cuda

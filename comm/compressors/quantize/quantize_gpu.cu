@@ -186,4 +186,10 @@ std::unique_ptr<CompressorKernels> Make(const QuantizeFormat& format, bool at_ra
 [[maybe_unused]] const bool is_linked = (make_quantize_kernels = Make, true);
 
 }  // namespace
+
+// For comm/compressors/script_compressors.cu.
+extern "C" CompressorKernels* StarlingQuantizeKernels(int bits, int chunk, bool at_random) {
+  return new QuantizeKernels({bits, chunk}, at_random);
+}
+
 }  // namespace starling::cuda

@@ -98,4 +98,10 @@ std::unique_ptr<CompressorKernels> Make(double fraction) {
 [[maybe_unused]] const bool is_linked = (make_random_k_kernels = Make, true);
 
 }  // namespace
+
+// For comm/compressors/script_compressors.cu.
+extern "C" CompressorKernels* StarlingRandomKKernels(double fraction) {
+  return new RandomKKernels(fraction);
+}
+
 }  // namespace starling::cuda

@@ -125,4 +125,10 @@ std::unique_ptr<CompressorKernels> Make(int64_t chunk, bool stretches) {
 [[maybe_unused]] const bool is_linked = (make_one_bit_kernels = Make, true);
 
 }  // namespace
+
+// For comm/compressors/script_compressors.cu.
+extern "C" CompressorKernels* StarlingOneBitKernels(int chunk, bool stretches) {
+  return new OneBitKernels(chunk, stretches);
+}
+
 }  // namespace starling::cuda

@@ -95,4 +95,8 @@ std::unique_ptr<CompressorKernels> Make() { return std::make_unique<SignKernels>
 [[maybe_unused]] const bool is_linked = (make_sign_kernels = Make, true);
 
 }  // namespace
+
+// For comm/compressors/script_compressors.cu.
+extern "C" CompressorKernels* StarlingSignKernels() { return new SignKernels; }
+
 }  // namespace starling::cuda

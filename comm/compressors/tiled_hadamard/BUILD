@@ -1,5 +1,6 @@
 load("//core:library.bzl", "starling_library")
 load("//core:plugin.bzl", "plugin_library")
+load("//third_party/cuda:cuda_library.bzl", "cuda_kernels")
 
 exports_files(
     ["tiled_hadamard_gpu.cu"],
@@ -32,11 +33,26 @@ starling_library(
         "gpu_scales.cuh",
         "gpu_tile.cuh",
     ],
-    visibility = ["//comm/compressors:__subpackages__"],
     deps = [
         ":format",
         "//comm:blockwise_compressor",
         "//core/device:elements",
+    ],
+)
+
+cuda_kernels(
+    name = "script_kernels",
+    srcs = ["script_kernels.cu"],
+    hdrs = [
+        "gpu_blocks.cuh",
+        "gpu_codec.cuh",
+        "gpu_scales.cuh",
+        "gpu_tile.cuh",
+    ],
+    visibility = ["//python/native:__pkg__"],
+    deps = [
+        ":gpu_codec",
+        "//core/device/cuda:script_sums",
     ],
 )
 

@@ -234,4 +234,11 @@ std::unique_ptr<CompressorKernels> Make(TopKKernelOptions options) {
 [[maybe_unused]] const bool is_linked = (make_top_k_kernels = Make, true);
 
 }  // namespace
+
+// For comm/compressors/script_compressors.cu.
+extern "C" CompressorKernels* StarlingTopKKernels(int chunk, double fraction, bool fixed_count,
+                                                  bool over_senders) {
+  return new TopKKernels({{chunk, fraction, fixed_count}, over_senders, nullptr});
+}
+
 }  // namespace starling::cuda

@@ -6,7 +6,6 @@
 #include <cuda_runtime.h>
 
 #include <cstdint>
-#include <vector>
 
 #include "core/buffer.h"
 #include "core/device/device.h"
@@ -26,17 +25,6 @@ const char* OnGpu(const ScriptStream& where, const Launch& launch) {
   if (cudaSetDevice(where.gpu) == cudaSuccess) launch();
   const cudaError_t error = cudaGetLastError();
   return error == cudaSuccess ? nullptr : cudaGetErrorString(error);
-}
-
-inline Buffer BytesAt(void* bytes, int64_t count) {
-  return {bytes, count, DType::kByte, Place::kDevice};
-}
-
-inline std::vector<Source> MessagesAt(void* const* messages, const double* weights, int count,
-                                      int64_t bytes) {
-  std::vector<Source> sources(count);
-  for (int j = 0; j < count; ++j) sources[j] = {weights[j], BytesAt(messages[j], bytes)};
-  return sources;
 }
 
 }  // namespace starling::cuda

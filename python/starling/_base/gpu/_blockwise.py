@@ -4,7 +4,7 @@ import torch
 
 from starling._base.gpu import _kernels
 
-NAMES = _kernels.COMPRESSOR, "hadamard"
+NAMES = tuple(_kernels.CODECS)
 
 
 def encode(name: str, bits: int, numbers: list[float], tensors: list[torch.Tensor]) -> None:

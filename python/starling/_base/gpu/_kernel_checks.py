@@ -51,7 +51,7 @@ def _compressor(name: str, vectors: torch.Tensor) -> list[torch.Tensor]:
     # Sums of whole numbers are exact, in the GPU's order as in the host's.
     wide = vectors[:2, :513].to(torch.promote_types(vectors.dtype, torch.float32)).mul(16).round()
     kernels = VectorKernels(name, _CONFIGS[name])
-    aligned, unaligned = wide[0, :512], wide[1, :512]
+    aligned, unaligned = wide[:, :512]
     messages = [kernels.encode(values, (1, 2), (3, 4)) for values in (aligned, unaligned)]
     kernels.add_decoded([*zip([0.5, 0.25], messages, strict=True)], (1, 2), aligned)
     return [*messages, aligned]

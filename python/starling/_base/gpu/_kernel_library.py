@@ -51,7 +51,7 @@ def key_of(stream: Stream) -> int:
 
 
 def terms_for_kernel(weights: Sequence[float], messages: Sequence[torch.Tensor]) -> list[object]:
-    """Returns the three arguments of MessagesAt in script_library.cuh."""
+    """Returns the three arguments of MessagesAt in script_compressors.cu."""
     addresses = array(ctypes.c_void_p, [message.data_ptr() for message in messages])
     return [addresses, array(ctypes.c_double, weights), len(messages)]
 

@@ -1,4 +1,4 @@
-"""The blockwise compressors for tensors on the host or, by script_blocks.cu, on a GPU."""
+"""The blockwise compressors for tensors on the host or, by their kernels, on a GPU."""
 
 import ctypes
 import functools
@@ -13,6 +13,7 @@ from starling._base.gpu._kernel_library import (
     Stream,
     Terms,
     array,
+    function,
     key_of,
     launch,
     operator,
@@ -21,6 +22,8 @@ from starling._base.gpu._kernel_library import (
 )
 
 COMPRESSOR = "tiled_hadamard"
+# The library's functions that make a BlockCodec, by the compressor's name.
+CODECS = {COMPRESSOR: "StarlingTiledHadamardCodec", "hadamard": "StarlingHadamardCodec"}
 _NUMBERS_PER_RUN = 9  # of a BlockRun (comm/blockwise_compressor.h)
 
 
@@ -34,16 +37,15 @@ class Blocks(NamedTuple):
 
 
 class _BlockCall(ctypes.Structure):
-    """That of comm/compressors/script_blocks.cu."""
+    """That of comm/compressors/script_compressors.cu."""
 
     _fields_ = (
+        ("codec", ctypes.c_void_p),
         ("runs", ctypes.POINTER(ctypes.c_int64)),
         ("run_count", ctypes.c_int64),
         ("shared", ctypes.c_uint64),
         ("values", ctypes.c_void_p),
         ("type", ctypes.c_int32),
-        ("bits", ctypes.c_int32),
-        ("is_tiled", ctypes.c_bool),
     )
 
 
@@ -52,15 +54,19 @@ def host_codec(bits: int, compressor: str = COMPRESSOR) -> _engine.BlockCodec:
     return _engine.BlockCodec(compressor, bits, False)
 
 
+@functools.cache
+def _gpu_codec(bits: int, compressor: str) -> int:
+    return int(function(CODECS[compressor], ctypes.c_void_p)(bits))
+
+
 def _launch(name: str, values: torch.Tensor, blocks: Blocks, *more: object) -> None:
     call = _BlockCall(
+        codec=_gpu_codec(blocks.bits, blocks.compressor),
         runs=array(ctypes.c_int64, blocks.runs),
         run_count=len(blocks.runs) // _NUMBERS_PER_RUN,
         shared=key_of(blocks.signs),
         values=values.data_ptr(),
         type=TYPES[values.dtype],
-        bits=blocks.bits,
-        is_tiled=blocks.compressor == COMPRESSOR,
     )
     launch(name, values.device, ctypes.byref(call), *more)
 

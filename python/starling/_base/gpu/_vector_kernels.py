@@ -1,10 +1,10 @@
-"""The compressors that have kernels for one vector (comm/compressors/script_vectors.cu)."""
+"""The compressors that have kernels for one vector (comm/compressor_kernels.h)."""
 
 import ctypes
 import functools
 import json
 import math
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import torch
@@ -18,25 +18,41 @@ from starling._base.gpu._kernel_library import (
     key_of,
     launch,
     operator,
-    terms_for_kernel,
     terms_for_host,
+    terms_for_kernel,
 )
 
-NAMES = "hadamard", "one_bit", "quantize", "random_k", "sign", "top_k"
+# By a compressor's name: the library's function that makes its kernels, and that one's arguments.
+_MAKERS: dict[str, tuple[str, Callable[[dict[str, Any]], list[object]]]] = {
+    "hadamard": ("StarlingHadamardKernels", lambda config: [config["bits"]]),
+    "one_bit": (
+        "StarlingOneBitKernels",
+        lambda config: [config["chunk"], config.get("stretch", False)],
+    ),
+    "quantize": (
+        "StarlingQuantizeKernels",
+        lambda config: [config["bits"], config["chunk"], config["rounding"] == "STOCHASTIC"],
+    ),
+    "random_k": ("StarlingRandomKKernels", lambda config: [ctypes.c_double(config["fraction"])]),
+    "sign": ("StarlingSignKernels", lambda _: []),
+    "top_k": (
+        "StarlingTopKKernels",
+        lambda config: [
+            config["chunk"],
+            ctypes.c_double(config["fraction"]),
+            config.get("fixedCount", False),
+            config["mean"] == "SENDERS",
+        ],
+    ),
+}
+NAMES = tuple(_MAKERS)
 
 
 class _VectorCall(ctypes.Structure):
-    """That of script_vectors.cu."""
+    """That of comm/compressors/script_compressors.cu."""
 
     _fields_ = (
-        ("name", ctypes.c_char_p),
-        ("chunk", ctypes.c_int64),
-        ("fraction", ctypes.c_double),
-        ("bits", ctypes.c_int32),
-        ("at_random", ctypes.c_bool),
-        ("fixed_count", ctypes.c_bool),
-        ("over_senders", ctypes.c_bool),
-        ("stretches", ctypes.c_bool),
+        ("kernels", ctypes.c_void_p),
         ("values", ctypes.c_void_p),
         ("count", ctypes.c_int64),
         ("type", ctypes.c_int32),
@@ -50,20 +66,18 @@ class _VectorCall(ctypes.Structure):
 _host_compressor = functools.cache(_engine.HostCompressor)
 
 
+@functools.cache
+def _gpu_kernels(name: str, config: str) -> int:
+    maker, arguments_of = _MAKERS[name]
+    return int(function(maker, ctypes.c_void_p)(*arguments_of(json.loads(config))))
+
+
 def _describe(
     name: str, config: str, values: torch.Tensor, shared: Stream, message: torch.Tensor
 ) -> tuple[_VectorCall, torch.Tensor]:
     """Returns the call, and its scratch memory, which must live until the launch."""
-    options = json.loads(config)
     call = _VectorCall(
-        name=name.encode(),
-        chunk=options.get("chunk", 0),
-        fraction=options.get("fraction", 0),
-        bits=options.get("bits", 0),
-        at_random=options.get("rounding") == "STOCHASTIC",
-        fixed_count=options.get("fixedCount", False),
-        over_senders=options.get("mean") == "SENDERS",
-        stretches=options.get("stretch", False),
+        kernels=_gpu_kernels(name, config),
         values=values.data_ptr(),
         count=len(values),
         type=TYPES[values.dtype],
