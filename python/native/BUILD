@@ -144,7 +144,10 @@ cc_binary(
     linkshared = True,
     target_compatible_with = WITHOUT_CUDA,
     visibility = ["//python:__subpackages__"],
-    deps = KERNELS.values() + ["//comm/compressors:messages", "//core/device/cuda:on_host"],
+    deps = KERNELS.values() + [
+        "//comm/compressors:messages",
+        "//core/device/cuda:on_host",
+    ],
 )
 
 genrule(

@@ -122,7 +122,9 @@ class CompressorsTest(unittest.TestCase):
             compressor = plugin("hadamard", bits=bits)
             for memory in 0, 1:
                 self.compare(compressor, torch.float64, with_ties, 1e-12, memory=memory)
-        self.compare(plugin("dct", of=compressor, per_tile=False), torch.float64, torch.randn, 1e-12)
+        self.compare(
+            plugin("dct", of=compressor, per_tile=False), torch.float64, torch.randn, 1e-12
+        )
         wanted, got = (
             compressed_mean(compressor, device, torch.float32, with_overflows, memory=0)
             for device in ("cpu", "cuda")

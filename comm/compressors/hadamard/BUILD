@@ -41,8 +41,8 @@ cuda_kernels(
     hdrs = ["hadamard_gpu.h"],
     visibility = ["//:__subpackages__"],
     deps = [
-        "//comm:compressor_kernels",
         "//comm:blockwise_compressor",
+        "//comm:compressor_kernels",
         "//comm/compressors:rotated_block",
         "//core/device/cuda:launch_headers",
     ],

@@ -21,11 +21,11 @@ from starling._base._torch_internals import without_nccl_watchdog
 from starling._base.gpu import _batches, _device
 from starling._base.gpu._pieces import pieces
 from starling._comm import _failure_attribution, _gloo_threads, _watchdog
+from starling._comm._accounting import totals
 from starling._comm._communicator import Call, Communicator
 from starling._comm._group_pool import ProcessGroupLease
 from starling._comm._script_group_timeouts import ScriptGroupTimeouts
 from starling._comm._stream_timeouts import InFlight, StreamTimeoutMonitor
-from starling._comm._accounting import totals
 from starling._comm._worker_mesh import WorkerMesh
 
 _T = TypeVar("_T")

@@ -3,8 +3,8 @@
 from typing import NamedTuple
 
 from starling._auto._report import print_message
-from starling._ddp._compression_meter import Compression
 from starling._comm._accounting import StepClock
+from starling._ddp._compression_meter import Compression
 from starling._method.engine._session import Session
 
 

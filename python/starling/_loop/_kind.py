@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 import torch
 
+from starling._comm._accounting import StepClock
 from starling._ddp._replicas import Replicas
 from starling._loop._by_worker import ByWorker
 from starling._loop._first_step import StepCounter
 from starling._loop._regimes import Regimes
 from starling._loop._stop import Stop
 from starling._loop._training import Training
-from starling._comm._accounting import StepClock
 from starling._method.engine._session import Session
 from starling._method.plan._options import Options
 from starling._profiling._profile import Profiler

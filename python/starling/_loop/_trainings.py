@@ -15,6 +15,7 @@ import torch
 
 from starling._base import _loader_workers, _torch_internals, _warnings
 from starling._base._errors import ConfigError, Error
+from starling._comm._accounting import StepClock
 from starling._comm._terms import FrameworkReport, Term
 from starling._ddp._replicas import Replicas
 from starling._loop import (
@@ -33,7 +34,6 @@ from starling._loop._step_tokens import StepTokens
 from starling._loop._stop import Stop
 from starling._loop._synchronous import SynchronousTraining
 from starling._loop._training import Training
-from starling._comm._accounting import StepClock
 from starling._method.engine._schedule import read_choices
 from starling._method.engine._session import Session
 from starling._method.engine._tokens import checked_count

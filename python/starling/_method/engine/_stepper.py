@@ -12,8 +12,8 @@ import torch
 from starling._base import _timeline, _warnings
 from starling._base._errors import RunError
 from starling._base.gpu._pieces import on_host
-from starling._comm._communicator import Call
 from starling._comm._accounting import StepClock, totals
+from starling._comm._communicator import Call
 from starling._method._checks import DivergenceCheck, SameDataCheck
 from starling._method.engine._rejections import RejectionHandler
 from starling._method.engine._session import Session
