@@ -10,6 +10,7 @@
 #include <cmath>
 #include <cstdint>
 #include <limits>
+#include <type_traits>
 
 #include "comm/compressors/tiled_hadamard/block_header.h"
 #include "comm/compressors/tiled_hadamard/gpu_tile.cuh"
@@ -33,6 +34,10 @@ inline __device__ int Lane() { return static_cast<int>(threadIdx.x) % kLanes; }
 
 // Returns the number of this thread's entry within its block.
 inline __device__ int EntryAt(int row, int own) { return row * kColumns + Lane() * kOwn + own; }
+
+inline __device__ FirstEntry FirstInRow(int block, int row) {
+  return {block * hadamard::kBlock + EntryAt(0, 0), row * kColumns};
+}
 
 template <typename Use>
 __device__ __forceinline__ void ForEachEntry(const Use& use) {
@@ -103,59 +108,60 @@ __device__ __forceinline__ void Rotate(BlockShare<float>& x) {
   }
 }
 
-// The fields of this thread's columns, each in a word for the upper rows and one for the lower.
-class Fields {
- public:
-  __device__ explicit Fields(int bits) : bits_(bits) {}
+// Calls `use` with the width as a constant, which makes the places of the fields constants too.
+template <typename Use>
+__device__ __forceinline__ void WithBits(int bits, const Use& use) {
+  if (bits == 4) return use(std::integral_constant<int, 4>());
+  if (bits == 2) return use(std::integral_constant<int, 2>());
+  if (bits == 3) return use(std::integral_constant<int, 3>());
+  if (bits == 8) return use(std::integral_constant<int, 8>());
+  use(std::integral_constant<int, 1>());
+}
 
-  __device__ void Add(int row, int own, uint32_t value) {
-    halves_[row / kHalf][own] += value * (1U << row % kHalf * bits_);
-  }
+// Word i of a thread has byte i of each of its columns. At three bits, a field can span two bytes.
+__device__ __forceinline__ void StoreFields(int bits, const BlockShare<uint32_t>& fields,
+                                            uint8_t* body) {
+  WithBits(bits, [&](auto constant) {
+    constexpr int kBits = decltype(constant)::value;
+    uint32_t words[kBits] = {};
+    ForEachEntry([&](int row, int own) {
+      const int byte = row * kBits / 8;
+      const int shift = row * kBits % 8;
+      const uint32_t field = fields[row][own];
+      words[byte] |= (field << shift & 0xFF) << 8 * own;
+      if (shift + kBits > 8) words[(byte + 1) % kBits] |= (field & 0xFF) >> (8 - shift) << 8 * own;
+    });
+    StoreWords(words, kColumns, body + EntryAt(0, 0));
+  });
+}
 
-  // Other fields follow in the higher bits.
-  __device__ uint32_t Get(int row, int own) const {
-    return halves_[row / kHalf][own] >> row % kHalf * bits_;
-  }
-
-  __device__ __forceinline__ void Store(uint8_t* body) const {
-    uint64_t columns[kOwn];
-#pragma unroll
-    for (int own = 0; own < kOwn; ++own) {
-      columns[own] = halves_[0][own] | uint64_t{halves_[1][own]} << kHalf * bits_;
-    }
-#pragma unroll
-    for (int byte = 0; byte < 8; ++byte) {
-      if (byte == bits_) break;
-      uint32_t word = 0;
-#pragma unroll
-      for (int own = 0; own < kOwn; ++own) word |= (columns[own] >> 8 * byte & 0xFF) << 8 * own;
-      StoreWord(word, body + EntryAt(byte, 0));
-    }
-  }
-
-  __device__ __forceinline__ void Load(const uint8_t* body) {
-    uint64_t columns[kOwn] = {};
-#pragma unroll
-    for (int byte = 0; byte < 8; ++byte) {
-      if (byte == bits_) break;
-      const uint32_t word = LoadWord(body + EntryAt(byte, 0));
-#pragma unroll
-      for (int own = 0; own < kOwn; ++own) {
-        columns[own] |= uint64_t{word >> 8 * own & 0xFF} << 8 * byte;
+// Gives each entry twice its field, with other bits above and below.
+__device__ __forceinline__ void LoadDoubledFields(int bits, const uint8_t* body,
+                                                  BlockShare<uint32_t>& doubled) {
+  WithBits(bits, [&](auto constant) {
+    constexpr int kBits = decltype(constant)::value;
+    uint32_t words[kBits];
+    LoadWords(body + EntryAt(0, 0), kColumns, words);
+    ForEachEntry([&](int row, int own) {
+      const int byte = row * kBits / 8;
+      const int shift = row * kBits % 8;
+      if (shift + kBits > 8) {
+        const uint32_t upper = words[(byte + 1) % kBits] >> 8 * own << 8;
+        doubled[row][own] = ((words[byte] >> 8 * own & 0xFF) | upper) >> (shift - 1);
+      } else {
+        const int first = 8 * own + shift;
+        doubled[row][own] = first == 0 ? words[byte] << 1 : words[byte] >> (first - 1);
       }
-    }
-#pragma unroll
-    for (int own = 0; own < kOwn; ++own) {
-      halves_[0][own] = static_cast<uint32_t>(columns[own]);
-      halves_[1][own] = static_cast<uint32_t>(columns[own] >> kHalf * bits_);
-    }
-  }
+    });
+  });
+}
 
- private:
-  static constexpr int kHalf = kRows / 2;
+// Which of a thread's entries are flagged, with a bit for each.
+struct Flagged {
+  static __device__ uint32_t Bit(int row, int own) { return 1U << (row * kOwn + own); }
 
-  const int bits_;
-  uint32_t halves_[2][kOwn] = {};
+  uint32_t zeros = 0;
+  uint32_t nans = 0;
 };
 
 // A float of this size has an integer in its lowest bits, which saves a slow conversion.
@@ -229,33 +235,26 @@ __device__ __forceinline__ void LoadSparse(const uint8_t* body, int bits, BlockS
   }
 }
 
-// Replaces the marks by zeros and changes the signs. It adds the flags to `fields`, and gives a
+// Replaces the marks by zeros and changes the signs. It finds the entries to flag, and gives a
 // block without codes its scale. Returns the sum of the squares.
 __device__ __forceinline__ float TakeFlags(int bits, const hadamard::SignBits& signs,
                                            BlockHeader* header, BlockShare<float>& x,
-                                           Fields* fields) {
-  uint32_t zeros = 0;  // by this thread's entry
-  uint32_t nans = 0;
+                                           Flagged* flagged) {
   ForEachEntry([&](int row, int own) {
-    zeros |= HasMark(x[row][own], kZeroMark) ? 1U << (row * kOwn + own) : 0;
-    nans |= HasMark(x[row][own], kNanMark) ? 1U << (row * kOwn + own) : 0;
+    if (HasMark(x[row][own], kZeroMark)) flagged->zeros |= Flagged::Bit(row, own);
+    if (HasMark(x[row][own], kNanMark)) flagged->nans |= Flagged::Bit(row, own);
     if (std::isnan(x[row][own])) x[row][own] = 0;
   });
   ChangeSigns(signs, x);
   const float squares = SumOfSquares(x);
   const float magnitudes =
       SumOverBlock([&](int row, int own, float* sum) { *sum += std::abs(x[row][own]); });
-  const int zero_flag = header->zero_flag(bits);
-  const bool sends_signs = !header->is_sparse() && header->code_bits(bits) == 0 && zero_flag != 0 &&
-                           squares >= kLeastSquares;
-  if (sends_signs) header->SetScale(ScaleOfSigns(squares, magnitudes));
+  const bool sends_signs = !header->is_sparse() && header->code_bits(bits) == 0 &&
+                           header->zero_flag(bits) != 0 && squares >= kLeastSquares;
+  if (!sends_signs) return squares;
+  header->SetScale(ScaleOfSigns(squares, magnitudes));
   ForEachEntry([&](int row, int own) {
-    const uint32_t entry = 1U << (row * kOwn + own);
-    if ((nans & entry) != 0) {
-      fields->Add(row, own, header->nan_flag(bits));
-    } else if ((zeros & entry) != 0 || (sends_signs && !(x[row][own] > 0))) {
-      fields->Add(row, own, zero_flag);
-    }
+    if (!(x[row][own] > 0)) flagged->zeros |= Flagged::Bit(row, own);
   });
   return squares;
 }
@@ -265,14 +264,14 @@ __device__ __forceinline__ void EncodeBlock(int bits, const hadamard::SignBits& 
                                             BlockShare<float>& x, uint8_t* message) {
   uint8_t* const body = message == nullptr ? nullptr : message + kWordBytes;
   BlockHeader header;
-  Fields fields(bits);
+  Flagged flagged;
   float squares = SumOfSquares(x);
   if (__any_sync(kWholeWarp, std::isnan(squares))) {  // All marks are NaNs.
     header = BlockHeader::For(CountMarks(x), bits);
     if (__any_sync(kWholeWarp, header.is_sparse())) {
       StoreSparse(x, bits, header.is_sparse() ? body : nullptr);
     }
-    squares = TakeFlags(bits, signs, &header, x, &fields);
+    squares = TakeFlags(bits, signs, &header, x, &flagged);
   } else {
     ChangeSigns(signs, x);
   }
@@ -284,44 +283,64 @@ __device__ __forceinline__ void EncodeBlock(int bits, const hadamard::SignBits& 
   const float origin = kIntegerOrigin + (has_codes ? hadamard::CodeOffset(code_bits) : 0);
   const float first_entry = x[0][0];
   Rotate(x);
+  BlockShare<uint32_t> fields;
   const float products = SumOverBlock([&](int row, int own, float* sum) {
     const float below = device_rules::RoundBelowLevel(x[row][own] * factor, code_bits, sum);
-    fields.Add(row, own, device::BitCast<uint32_t>(below + origin) & 0xFF);
+    fields[row][own] = device::BitCast<uint32_t>(below + origin);
   });
   if (message == nullptr) return;
   if (has_codes) header.SetScale(hadamard::ScaleOf(products, first_entry, factor, code_bits));
   if (Lane() == 0) StoreWord(header.word, message);
-  if (!header.is_sparse()) fields.Store(body);
+  if (header.is_sparse()) return;
+  if (header.has_flags()) {
+    ForEachEntry([&](int row, int own) {
+      if ((flagged.nans & Flagged::Bit(row, own)) != 0) {
+        fields[row][own] += header.nan_flag(bits);
+      } else if ((flagged.zeros & Flagged::Bit(row, own)) != 0) {
+        fields[row][own] += header.zero_flag(bits);
+      }
+    });
+  }
+  StoreFields(bits, fields, body);
 }
 
 // Sets `x` to the block's entries, in the units of the tile's scales.
 __device__ __forceinline__ void DecodeBlock(int bits, const hadamard::SignBits& signs,
                                             const uint8_t* message, BlockShare<float>& x) {
   const BlockHeader header{LoadWord(message)};
-  Fields fields(bits);
-  fields.Load(message + kWordBytes);
+  BlockShare<uint32_t> doubled;
+  LoadDoubledFields(bits, message + kWordBytes, doubled);
+  Flagged flagged;
+  if (header.has_flags()) {
+    ForEachEntry([&](int row, int own) {
+      const uint32_t field = doubled[row][own] >> 1;
+      if ((field & header.zero_flag(bits)) != 0) flagged.zeros |= Flagged::Bit(row, own);
+      if ((field & header.nan_flag(bits)) != 0) flagged.nans |= Flagged::Bit(row, own);
+    });
+  }
   const int code_bits = header.code_bits(bits);
   const float scale = header.scale();
   const uint32_t code_mask = (1U << code_bits) - 1;
   const float middle = kIntegerOrigin / 2 + static_cast<float>(code_mask) / 2;
   ForEachEntry([&](int row, int own) {
-    const uint32_t halves = 2 * (fields.Get(row, own) & code_mask);
+    const uint32_t halves = doubled[row][own] & 2 * code_mask;
     const uint32_t shifted = device::BitCast<uint32_t>(kIntegerOrigin / 2) | halves;
     x[row][own] = (device::BitCast<float>(shifted) - middle) * scale;
   });
   Rotate(x);
-  if (code_bits == 0) ForEachEntry([&](int row, int own) { x[row][own] = scale; });
   ChangeSigns(signs, x);
   if (header.word == header.word % BlockHeader::kListsZeros && scale != 0) return;
 
   if (header.is_sparse()) return LoadSparse(message + kWordBytes, bits, x);
-  const uint32_t zero_flag = header.zero_flag(bits);
-  const uint32_t nan_flag = header.nan_flag(bits);
+  if (code_bits == 0) {
+    ForEachEntry([&](int row, int own) { x[row][own] = scale; });
+    ChangeSigns(signs, x);
+  }
   ForEachEntry([&](int row, int own) {
-    const uint32_t field = fields.Get(row, own);
+    const uint32_t bit = Flagged::Bit(row, own);
     const int entry = EntryAt(row, own);
-    if (scale == 0 || (field & zero_flag) != 0) x[row][own] = 0;
-    if ((field & nan_flag) != 0) x[row][own] = std::numeric_limits<float>::quiet_NaN();
+    if (scale == 0 || (flagged.zeros & bit) != 0) x[row][own] = 0;
+    if ((flagged.nans & bit) != 0) x[row][own] = std::numeric_limits<float>::quiet_NaN();
     if (header.lists_zeros() && (entry == header.first_zero() || entry == header.last_zero())) {
       x[row][own] = 0;
     }

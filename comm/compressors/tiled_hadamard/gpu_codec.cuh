@@ -21,8 +21,9 @@ namespace starling::tiles {
 
 inline constexpr int kBlocksAtOnce = cuda::kThreads / kLanes;
 
-// This limits the registers, so that one tile computes while another waits for memory.
-inline constexpr int kTilesPerProcessor = 2;
+// These limit the registers, so that one tile computes while others wait for memory.
+inline constexpr int kEncodedTilesPerProcessor = 3;
+inline constexpr int kDecodedTilesPerProcessor = 2;
 
 // The tiles of one launch. Together with Messages it fits the 4 KB of a kernel's arguments.
 struct LaunchedTiles {
@@ -81,7 +82,7 @@ __device__ void EncodeVector(const RawOf<kType>* values, int count, uint8_t* mes
 }
 
 template <DType kType>
-__global__ void __launch_bounds__(cuda::kThreads, kTilesPerProcessor)
+__global__ void __launch_bounds__(cuda::kThreads, kEncodedTilesPerProcessor)
     EncodeTiles(const __grid_constant__ LaunchedTiles launched, RawOf<kType>* values,
                 uint8_t* all_bytes) {
   __shared__ SharedScales scales;
@@ -94,15 +95,21 @@ __global__ void __launch_bounds__(cuda::kThreads, kTilesPerProcessor)
     scales.Find(tile, entries, message);
     for (int first = 0; first < tile.blocks(); first += kBlocksAtOnce) {
       const int block = BlockOfThread(first);
-      const int begin = block * hadamard::kBlock;
       BlockShare<float> x;
 #pragma unroll
-      for (int row = 0; row < kRows; ++row) entries.Load(begin + EntryAt(row, 0), x[row]);
+      for (int row = 0; row < kRows; ++row) entries.Load(FirstInRow(block, row), x[row]);
+      const auto divide = [&](const auto& over_scales) {
 #pragma unroll
-      for (int row = 0; row < kRows; ++row) {
-        entries.ForEach(begin + EntryAt(row, 0), [&](int i, Position position) {
-          x[row][i] = scales.Normalized(x[row][i], position);
-        });
+        for (int row = 0; row < kRows; ++row) {
+          entries.ForEach(FirstInRow(block, row), [&](int i, Position position) {
+            x[row][i] = over_scales(x[row][i], position);
+          });
+        }
+      };
+      if (scales.needs_marks()) {
+        divide([&](float value, Position at) { return scales.OverScalesOrMark(value, at); });
+      } else {
+        divide([&](float value, Position at) { return scales.OverScales(value, at); });
       }
       const int byte = tile.first_block() + block * BlockBytes(launched.bits);
       EncodeBlock(launched.bits, launched.signs, x,
@@ -142,7 +149,7 @@ __device__ __forceinline__ void AddBlock(const LaunchedTiles& launched, const Ti
   const int safe_exponent = IsTileExponent(exponent) ? exponent : 0;
 #pragma unroll
   for (int row = 0; row < kRows; ++row) {
-    entries.ForEach(block * hadamard::kBlock + EntryAt(row, 0), [&](int own, Position position) {
+    entries.ForEach(FirstInRow(block, row), [&](int own, Position position) {
       const T of_row = RowScale(message[Tile::row_scales() + position.row], safe_exponent) * weight;
       const float of_column = ColumnScale(message[tile.column_scales() + position.column]);
       sum[row][own] = sum[row][own] + static_cast<T>(x[row][own] * of_column) * of_row;
@@ -151,7 +158,7 @@ __device__ __forceinline__ void AddBlock(const LaunchedTiles& launched, const Ti
 }
 
 template <DType kType>
-__global__ void __launch_bounds__(cuda::kThreads, kTilesPerProcessor)
+__global__ void __launch_bounds__(cuda::kThreads, kDecodedTilesPerProcessor)
     DecodeTiles(const __grid_constant__ LaunchedTiles launched,
                 const __grid_constant__ Messages messages, bool adds, RawOf<kType>* out) {
   using T = SumOf<kType>;
@@ -163,18 +170,17 @@ __global__ void __launch_bounds__(cuda::kThreads, kTilesPerProcessor)
   WithEntries<kType>(own.tile, out + own.offset, [&](const Tile& tile, const auto& entries) {
     for (int first = 0; first < tile.blocks(); first += kBlocksAtOnce) {
       const int block = BlockOfThread(first);
-      const int begin = block * hadamard::kBlock;
       BlockShare<T> sum = {};
 #pragma unroll
       for (int row = 0; row < kRows; ++row) {
-        if (adds) entries.Load(begin + EntryAt(row, 0), sum[row]);
+        if (adds) entries.Load(FirstInRow(block, row), sum[row]);
       }
       for (int j = 0; j < messages.count; ++j) {
         AddBlock(launched, tile, entries, block, messages.bytes[j] + own.byte,
                  static_cast<T>(messages.weights[j]), sum);
       }
 #pragma unroll
-      for (int row = 0; row < kRows; ++row) entries.Store(begin + EntryAt(row, 0), sum[row]);
+      for (int row = 0; row < kRows; ++row) entries.Store(FirstInRow(block, row), sum[row]);
     }
   });
 }

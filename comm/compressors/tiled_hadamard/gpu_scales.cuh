@@ -5,6 +5,7 @@
 
 #include <cuda_runtime.h>
 
+#include <algorithm>
 #include <cmath>
 #include <cstdint>
 
@@ -31,13 +32,19 @@ class SharedScales {
     if (overshoots) FindWithin(kNarrowReach, tile, message);
   }
 
-  // Returns an entry divided by its scales, or its mark.
-  __device__ float Normalized(float value, Position position) const {
+  // Whether an entry of the tile is zero or not finite.
+  __device__ bool needs_marks() const { return needs_marks_ != 0; }
+
+  __device__ float OverScales(float value, Position position) const {
+    return value * row_factors_[position.row] * column_factors_[position.column];
+  }
+
+  __device__ float OverScalesOrMark(float value, Position position) const {
     const float of_row = row_factors_[position.row];
     const float of_column = column_factors_[position.column];
     const int32_t magnitude = device::BitCast<int32_t>(value) & kMagnitudeBits;
     if (magnitude >= kInfiniteMagnitude) return device::BitCast<float>(kNanMark);
-    if (magnitude != 0) return value * of_row * of_column;
+    if (magnitude != 0) return OverScales(value, position);
     return device::BitCast<float>(of_row > 0 && of_column > 0 ? kZeroMark : 0);
   }
 
@@ -70,6 +77,9 @@ class SharedScales {
   __device__ bool ColumnOvershoots(const Tile& tile, int column) const {
     const OvershootTest overshoots(device::BitCast<float>(largest_), tile.height);
     const float factor = column_factors_[column];
+    // The row with the largest scale settles most columns.
+    if (!overshoots(InverseOrZero(RowScale(largest_row_code_, tile_exponent_)), factor))
+      return false;
     bool found = false;
 #pragma unroll 8
     for (int row = 0; row < tile.height; ++row) {
@@ -85,14 +95,14 @@ class SharedScales {
     return FromRaw<DType::kBF16, float>(magnitudes_[row * Pitch(tile) + column]);
   }
 
-  // Calls use(i, bits of the magnitude) for each of kRowSums columns from `first` on.
+  // Calls use(i, word) for each pair of the kRowSums columns from `first` on. The word's lower half
+  // has the magnitude of column `first` + i, and its upper half that of the next.
   template <typename Use>
-  __device__ void ForEachOfRow(const Tile& tile, int row, int first, const Use& use) const {
+  __device__ void ForEachPair(const Tile& tile, int row, int first, const Use& use) const {
 #pragma unroll
     for (int i = 0; i < kRowSums; i += 2) {
-      const auto pair = device::Load<2>(magnitudes_ + row * Pitch(tile) + first + i);
-      use(i, pair.v[0]);
-      use(i + 1, pair.v[1]);
+      use(i,
+          device::BitCast<uint32_t>(device::Load<2>(magnitudes_ + row * Pitch(tile) + first + i)));
     }
   }
 
@@ -103,15 +113,17 @@ class SharedScales {
     if (Thread() == 0) {
       tile_exponent_ = kLeastTileExponent;
       largest_ = 0;
+      largest_row_code_ = 0;
+      needs_marks_ = 0;
       overshoots_ = 0;
     }
     for (int first = kOwn * Thread(); first < tile.entries(); first += kLoads * kStep) {
       float values[kLoads][kOwn];
 #pragma unroll
-      for (int i = 0; i < kLoads; ++i) entries.Load(first + i * kStep, values[i]);
+      for (int i = 0; i < kLoads; ++i) entries.Load({first, i * kStep}, values[i]);
 #pragma unroll
       for (int i = 0; i < kLoads; ++i) {
-        entries.ForEach(first + i * kStep, [&](int own, Position position) {
+        entries.ForEach({first, i * kStep}, [&](int own, Position position) {
           const int32_t magnitude = device::BitCast<int32_t>(values[i][own]) & kMagnitudeBits;
           magnitudes_[position.row * Pitch(tile) + position.column] =
               static_cast<uint16_t>(magnitude < kInfiniteMagnitude ? magnitude >> 16 : 0);
@@ -126,21 +138,27 @@ class SharedScales {
   }
 
   __device__ void FindRowUnit(const Tile& tile, int row, int reach) {
-    int32_t largest = 0;
-    int32_t sum = 0;
-    int32_t count = 0;
+    uint32_t largest_word = 0;
+    uint32_t sum_of_words = 0;  // It wraps around.
+    uint32_t sum_of_upper = 0;
+    uint32_t counts = 0;  // in each half
     for (int first = 0; first < tile.width; first += kRowSums) {
-      ForEachOfRow(tile, row, first, [&](int, uint16_t bits) {
-        largest = bits > largest ? bits : largest;
-        sum += bits;
-        count += bits != 0 ? 1 : 0;
+      ForEachPair(tile, row, first, [&](int, uint32_t word) {
+        largest_word = std::max(largest_word, std::max(word, word << 16));
+        sum_of_words += word;
+        sum_of_upper += word >> 16;
+        counts += ((word + 0x7FFF7FFF) & 0x80008000) >> 15;  // A half carries unless it is 0.
       });
     }
+    const auto largest = static_cast<int32_t>(largest_word >> 16);
+    const auto sum = static_cast<int32_t>(sum_of_words - (sum_of_upper << 16) + sum_of_upper);
+    const auto count = static_cast<int32_t>((counts >> 16) + (counts & 0xFFFF));
     const int exponent = RowExponent(largest, sum, count, reach);
     row_exponents_[row] = exponent;
     row_factors_[row] = PowerOfTwo(-exponent);
     atomicMax(&tile_exponent_, exponent);
     atomicMax(&largest_, largest << 16);
+    if (count < tile.width) atomicMax(&needs_marks_, 1);
   }
 
   __device__ float SumOfColumn(const Tile& tile, int column) const {
@@ -156,9 +174,13 @@ class SharedScales {
     const float factor = row_factors_[row];
     float sums[kRowSums] = {};
     for (int first = 0; first < tile.width; first += kRowSums) {
-      ForEachOfRow(tile, row, first, [&](int i, uint16_t bits) {
-        const float v = FromRaw<DType::kBF16, float>(bits) * factor * column_factors_[first + i];
+      const auto add = [&](int i, uint32_t bits) {
+        const float v = device::BitCast<float>(bits) * factor * column_factors_[first + i];
         sums[i] = sums[i] + v * v;
+      };
+      ForEachPair(tile, row, first, [&](int i, uint32_t word) {
+        add(i, word << 16);
+        add(i + 1, word & 0xFFFF0000);
       });
     }
 #pragma unroll
@@ -191,6 +213,7 @@ class SharedScales {
       }
       message[Tile::row_scales() + row] = static_cast<uint8_t>(code);
       row_factors_[row] = InverseOrZero(RowScale(code, exponent));
+      atomicMax(&largest_row_code_, code);
     }
   }
 
@@ -202,6 +225,8 @@ class SharedScales {
   int row_exponents_[kMostRows];
   int tile_exponent_;
   int largest_;  // the bits of the tile's largest magnitude
+  int largest_row_code_;
+  int needs_marks_;
   int overshoots_;
   alignas(4) uint16_t magnitudes_[kMostEntries + 2 * kMostRows];
 };

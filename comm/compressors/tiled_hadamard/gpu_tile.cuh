@@ -42,24 +42,52 @@ __device__ RawOf<kType> ToRaw(T value) {
 }
 
 // A message may begin at any byte, but one of the all-reduce begins at a word.
-inline __device__ uint32_t LoadWord(const uint8_t* from) {
-  if (reinterpret_cast<uintptr_t>(from) % kWordBytes == 0) {
-    return *reinterpret_cast<const uint32_t*>(from);
-  }
-  return device::LoadUnaligned<uint32_t>(from);
+inline __device__ bool IsAtWord(const uint8_t* bytes) {
+  return reinterpret_cast<uintptr_t>(bytes) % kWordBytes == 0;
 }
 
-inline __device__ void StoreWord(uint32_t word, uint8_t* to) {
-  if (reinterpret_cast<uintptr_t>(to) % kWordBytes == 0) {
-    *reinterpret_cast<uint32_t*>(to) = word;
+// The words lie `stride` bytes apart. One branch serves all, so that their loads overlap.
+template <int kCount>
+__device__ __forceinline__ void LoadWords(const uint8_t* from, int stride,
+                                          uint32_t (&words)[kCount]) {
+  if (IsAtWord(from)) {
+    for (int i = 0; i < kCount; ++i)
+      words[i] = *reinterpret_cast<const uint32_t*>(from + i * stride);
   } else {
-    device::StoreUnaligned(word, to);
+    for (int i = 0; i < kCount; ++i) words[i] = device::LoadUnaligned<uint32_t>(from + i * stride);
   }
 }
+
+template <int kCount>
+__device__ __forceinline__ void StoreWords(const uint32_t (&words)[kCount], int stride,
+                                           uint8_t* to) {
+  if (IsAtWord(to)) {
+    for (int i = 0; i < kCount; ++i) *reinterpret_cast<uint32_t*>(to + i * stride) = words[i];
+  } else {
+    for (int i = 0; i < kCount; ++i) device::StoreUnaligned(words[i], to + i * stride);
+  }
+}
+
+inline __device__ uint32_t LoadWord(const uint8_t* from) {
+  uint32_t word[1];
+  LoadWords(from, 0, word);
+  return word[0];
+}
+
+inline __device__ void StoreWord(uint32_t word, uint8_t* to) { StoreWords<1>({word}, 0, to); }
 
 struct Position {
   int row;
   int column;
+};
+
+// The first of kOwn entries, as a sum. The compiler knows `constant`, and in a tile of kMostColumns
+// the columns of both terms add up to less than that. So a thread's loads share their arithmetic.
+struct FirstEntry {
+  int variable;
+  int constant;
+
+  __device__ int number() const { return variable + constant; }
 };
 
 // The entries of a tile, numbered row by row. `kWhole` says that it has kMostColumns rows and
@@ -77,21 +105,19 @@ class TileEntries {
 
   // Calls use(own, position) for those of the kOwn entries from `first` on that the tile has.
   template <typename Use>
-  __device__ void ForEach(int first, const Use& use) const {
-    const Position of_first = PositionOf(first);
+  __device__ void ForEach(FirstEntry first, const Use& use) const {
 #pragma unroll
     for (int own = 0; own < kOwn; ++own) {
-      if (!kWhole && first + own >= count_) continue;
-      use(own, kWhole ? Position{of_first.row, of_first.column + own} : PositionOf(first + own));
+      if (kWhole || first.number() + own < count_) use(own, PositionOf(first, own));
     }
   }
 
   // Entries past the end are 0.
   template <typename T>
-  __device__ void Load(int first, T (&values)[kOwn]) const {
+  __device__ void Load(FirstEntry first, T (&values)[kOwn]) const {
     device::Pack<RawOf<kType>, kOwn> raw = {};
     if constexpr (kWhole) {
-      raw = device::Load<kOwn>(AddressOf(PositionOf(first)));
+      raw = device::Load<kOwn>(AddressOf(PositionOf(first, 0)));
     } else {
       ForEach(first, [&](int own, Position position) { raw.v[own] = *AddressOf(position); });
     }
@@ -100,12 +126,12 @@ class TileEntries {
   }
 
   template <typename T>
-  __device__ void Store(int first, const T (&values)[kOwn]) const {
+  __device__ void Store(FirstEntry first, const T (&values)[kOwn]) const {
     device::Pack<RawOf<kType>, kOwn> raw;
 #pragma unroll
     for (int own = 0; own < kOwn; ++own) raw.v[own] = ToRaw<kType>(values[own]);
     if constexpr (kWhole) {
-      device::Store(raw, AddressOf(PositionOf(first)));
+      device::Store(raw, AddressOf(PositionOf(first, 0)));
     } else {
       ForEach(first, [&](int own, Position position) { *AddressOf(position) = raw.v[own]; });
     }
@@ -116,9 +142,13 @@ class TileEntries {
   static constexpr int kShift = 22;
   static_assert(kMostEntries * kMostColumns <= 1 << kShift);
 
-  __device__ Position PositionOf(int entry) const {
-    constexpr auto kWidth = static_cast<uint32_t>(kMostColumns);
-    if (kWhole) return {static_cast<int>(entry / kWidth), static_cast<int>(entry % kWidth)};
+  __device__ Position PositionOf(FirstEntry first, int own) const {
+    if constexpr (kWhole) {
+      const auto variable = static_cast<uint32_t>(first.variable);
+      return {static_cast<int>(variable / kMostColumns) + first.constant / kMostColumns,
+              static_cast<int>(variable % kMostColumns) + first.constant % kMostColumns + own};
+    }
+    const int entry = first.number() + own;
     const auto row = static_cast<int>(static_cast<uint32_t>(entry) * reciprocal_ >> kShift);
     return {row, entry - row * width_};
   }
