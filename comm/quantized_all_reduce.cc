@@ -227,18 +227,26 @@ bool QuantizedAllReduce::HasFurtherEncoding(const Bucket& bucket) const {
   return bucket.phase == kNodeMean || (bucket.phase == kReduceScatter && nodes_.size() > 2);
 }
 
+// Ends the bucket's phase, and begins its next.
+absl::Status QuantizedAllReduce::Advance(Bucket* bucket) {
+  RETURN_IF_ERROR(bucket->Wait());
+  if (bucket->phase == kNodeMean) {
+    EndNodeMean(bucket);
+    return BeginReduceScatter(bucket);
+  }
+  if (HasFurtherEncoding(*bucket)) return BeginAllGather(bucket);
+  if (has_shared_nodes_ && bucket->phase != kInsideNode) {
+    return PostSlots(bucket, kInsideNode, bucket->plan.inside_node);
+  }
+  bucket->phase = kDecoded;
+  return Decode(bucket, bucket->plan.result, bucket->of_result);
+}
+
 // The newest bucket comes first, so that the link has work while the others are awaited.
 absl::Status QuantizedAllReduce::MoveOn() {
-  for (auto one = in_flight_.rbegin(); one != in_flight_.rend() && HasFurtherEncoding(**one);
-       ++one) {
-    Bucket* const bucket = *one;
-    RETURN_IF_ERROR(bucket->Wait());
-    if (bucket->phase == kReduceScatter) {
-      RETURN_IF_ERROR(BeginAllGather(bucket));
-    } else {
-      EndNodeMean(bucket);
-      RETURN_IF_ERROR(BeginReduceScatter(bucket));
-    }
+  for (auto one = in_flight_.rbegin(); one != in_flight_.rend(); ++one) {
+    if (options_.waits_beside ? (*one)->phase == kDecoded : !HasFurtherEncoding(**one)) break;
+    RETURN_IF_ERROR(Advance(*one));
   }
   return absl::OkStatus();
 }
@@ -262,20 +270,16 @@ absl::Status QuantizedAllReduce::Begin(const Round& round, int index,
   RETURN_IF_ERROR(has_shared_nodes_ ? BeginNodeMean(bucket) : BeginReduceScatter(bucket));
   RETURN_IF_ERROR(MoveOn());
   in_flight_.push_back(bucket);
-  return absl::OkStatus();
+  return options_.waits_beside && has_shared_nodes_ ? Advance(bucket) : absl::OkStatus();
 }
 
 absl::Status QuantizedAllReduce::Finish() {
   while (!in_flight_.empty() && HasFurtherEncoding(*in_flight_.back())) RETURN_IF_ERROR(MoveOn());
-  if (has_shared_nodes_) {
-    for (Bucket* const bucket : in_flight_) {
-      RETURN_IF_ERROR(bucket->Wait());
-      RETURN_IF_ERROR(PostSlots(bucket, kInsideNode, bucket->plan.inside_node));
-    }
+  for (Bucket* const bucket : in_flight_) {
+    if (has_shared_nodes_ && bucket->phase < kInsideNode) RETURN_IF_ERROR(Advance(bucket));
   }
   for (Bucket* const bucket : in_flight_) {
-    RETURN_IF_ERROR(bucket->Wait());
-    RETURN_IF_ERROR(Decode(bucket, bucket->plan.result, bucket->of_result));
+    if (bucket->phase != kDecoded) RETURN_IF_ERROR(Advance(bucket));
   }
   in_flight_.clear();
   return absl::OkStatus();

@@ -45,6 +45,10 @@ class QuantizedAllReduce {
     uint64_t seed = 0;
     uint16_t stream = 1;  // of its MessageKeys
     absl::Duration deadline = absl::InfiniteDuration();
+
+    // Whether a wait holds up only a side stream. Buckets then go through all their phases before
+    // Finish, and the link carries one bucket while the kernels of another run.
+    bool waits_beside = false;
   };
 
   // All workers give the same. A step has several passes if it all-reduces more than once.
@@ -69,7 +73,7 @@ class QuantizedAllReduce {
   absl::Status RepeatSum(int index, Buffer out);
 
  private:
-  enum Phase { kNodeMean, kReduceScatter, kAllGather, kInsideNode, kPhases };
+  enum Phase { kNodeMean, kReduceScatter, kAllGather, kInsideNode, kDecoded, kPhases = kDecoded };
   struct Bucket;
 
   absl::Status Plan(int index, absl::Span<const FlatMatrix> tensors, Buffer values);
@@ -82,6 +86,7 @@ class QuantizedAllReduce {
   absl::Status BeginReduceScatter(Bucket* bucket);
   absl::Status BeginAllGather(Bucket* bucket);
   bool HasFurtherEncoding(const Bucket& bucket) const;
+  absl::Status Advance(Bucket* bucket);
   absl::Status MoveOn();
 
   absl::Status Decode(Bucket* bucket, const QuantizedPlan::Sum& sum,

@@ -75,14 +75,17 @@ absl::Status AverageInBuckets(QuantizedAllReduce* all_reduce,
 }
 
 // Returns each worker's mean. Its first step has other buckets than the later ones, as under DDP.
-std::vector<Values> Means(const std::vector<int>& node_of_rank, size_t tensors_per_bucket) {
+std::vector<Values> Means(const std::vector<int>& node_of_rank, size_t tensors_per_bucket,
+                          bool waits_beside = false) {
   const auto workers = static_cast<int>(node_of_rank.size());
   std::vector<Values> means(workers);
   PluginRef threads;
   threads.set_name("threads");
   const auto backend = Registry<Backend>::Global().Create(threads, {workers, 1, workers}).value();
   const absl::Status status = backend->Run([&](Communicator* comm) -> absl::Status {
-    QuantizedAllReduce all_reduce(comm, NodesOf(node_of_rank), {&Codec(), nullptr, kSeed});
+    QuantizedAllReduce::Options options{&Codec(), nullptr, kSeed};
+    options.waits_beside = waits_beside;
+    QuantizedAllReduce all_reduce(comm, NodesOf(node_of_rank), options);
     Values& values = means[comm->rank()];
     for (int64_t step = 0; step <= kLastStep; ++step) {
       values = ValuesOfWorker(comm->rank());
@@ -137,8 +140,11 @@ TEST(QuantizedAllReduce, AllWorkersGetTheBitsOfTheSerialRuleWithAnyBuckets) {
   for (const std::vector<int>& cluster : kClusters) {
     const Values expected = SerialMean(cluster);
     for (const size_t tensors_per_bucket : {1, 3, 8}) {
-      for (const Values& mean : Means(cluster, tensors_per_bucket)) {
-        ASSERT_TRUE(mean == expected) << testing::PrintToString(cluster) << tensors_per_bucket;
+      for (const bool waits_beside : {false, true}) {
+        for (const Values& mean : Means(cluster, tensors_per_bucket, waits_beside)) {
+          ASSERT_TRUE(mean == expected)
+              << testing::PrintToString(cluster) << tensors_per_bucket << waits_beside;
+        }
       }
     }
   }

@@ -198,6 +198,12 @@ NodeRanks NodesOfAll(const std::vector<int>& node_of_rank) {
   return GroupByNode(ranks, node_of_rank);
 }
 
+QuantizedAllReduce::Options OptionsOf(const ScriptCodec& codec, uint64_t seed) {
+  QuantizedAllReduce::Options options{codec.on_host(), codec.kernels(), seed};
+  options.waits_beside = codec.place() == Place::kDevice;
+  return options;
+}
+
 // A QuantizedAllReduce over a script's processes. The caller keeps `transport` alive.
 class ScriptAllReduce {
  public:
@@ -205,7 +211,7 @@ class ScriptAllReduce {
                   const std::vector<int>& node_of_rank, int rank, uint64_t seed)
       : transport_(MakePythonTransport(transport)),
         comm_(rank, static_cast<int>(node_of_rank.size()), codec.place(), transport_.get()),
-        all_reduce_(&comm_, NodesOfAll(node_of_rank), {codec.on_host(), codec.kernels(), seed}) {}
+        all_reduce_(&comm_, NodesOfAll(node_of_rank), OptionsOf(codec, seed)) {}
 
   void Begin(int64_t step, int pass, double weight, int index, const FlatTensors& tensors,
              const PythonBuffer& values) {

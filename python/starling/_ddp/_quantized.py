@@ -115,8 +115,6 @@ class QuantizedAllReduce:
         self._in_flight.append((bucket, buffer[0]))
         _unfinished.add(self)
         self._engine.begin(*of_pass, 1 / divisor, index, bucket.tensors, buffer)
-        if self._is_on_gpu:  # Only a side stream waits, so each bucket is decoded on its arrival.
-            self._engine.finish()
 
     def _repeat_means(self, device: torch.device) -> None:
         """Decodes a step's first pass again, so that steps of one pass need no copy of it."""
