@@ -147,7 +147,7 @@ __device__ __forceinline__ void LoadDoubledFields(int bits, const uint8_t* body,
       const int shift = row * kBits % 8;
       if (shift + kBits > 8) {
         const uint32_t upper = words[(byte + 1) % kBits] >> 8 * own << 8;
-        doubled[row][own] = ((words[byte] >> 8 * own & 0xFF) | upper) >> (shift - 1);
+        doubled[row][own] = ((words[byte] >> 8 * own & 0xFF) | upper) << 1 >> shift;
       } else {
         const int first = 8 * own + shift;
         doubled[row][own] = first == 0 ? words[byte] << 1 : words[byte] >> (first - 1);
