@@ -101,7 +101,7 @@ void TakeSumsOfCpu(const std::string& name, int64_t count, DType type, const Twi
       double cpu, gpu;
       std::memcpy(&cpu, message.host.buffer().Slice(at, 8).data, 8);
       std::memcpy(&gpu, of_gpu.buffer().Slice(at, 8).data, 8);
-      if (gpu != cpu) EXPECT_NEAR(gpu, cpu, 1e-13 * std::abs(cpu)) << what;
+      EXPECT_TRUE(gpu == cpu || std::abs(gpu - cpu) <= 1e-13 * std::abs(cpu)) << what;
       ops::Copy(message.host.buffer().Slice(at, 8), message.device.buffer().Slice(at, 8));
     }
   }
