@@ -45,7 +45,7 @@ const char* RunRuleOnList(const ScriptStream& where, const TensorList& list, con
   return OnGpu(where, [&] {
     WithTypeOf(list, [&](auto zero) {
       using T = decltype(zero);
-      LaunchOnList<kPiece<T>>(list, RuleOnOperands<Rule, T>{Rule<T>(step)}, where.stream);
+      LaunchOnList<T>(list, RuleOnOperands<Rule, T>{Rule<T>(step)}, where.stream);
     });
   });
 }

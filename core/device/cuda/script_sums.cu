@@ -40,7 +40,7 @@ extern "C" const char* StarlingWeightedSums(const ScriptStream* where, const Ten
       using T = decltype(zero);
       SumOfOperands<T> body{terms, {}};
       for (int j = 0; j < terms; ++j) body.weight[j] = static_cast<T>(weights[j]);
-      LaunchOnList<kPiece<T>>(*list, body, where->stream);
+      LaunchOnList<T>(*list, body, where->stream);
     });
   });
 }

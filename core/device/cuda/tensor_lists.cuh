@@ -72,7 +72,6 @@ __global__ void __launch_bounds__(kThreads)
 
 // Appends the list's tensor number `tensor`. Its pieces have n elements.
 inline void AddToBatch(const TensorList& list, int64_t tensor, int n, TensorBatch* batch) {
-  constexpr int kBytesOf[] = {4, 8, 2, 2};  // by DType
   const int place = batch->tensors++;
   const int64_t count = list.counts[tensor];
   const int64_t blocks = (count - 1) / TensorBatch::kElementsPerBlock + 1;
@@ -84,12 +83,13 @@ inline void AddToBatch(const TensorList& list, int64_t tensor, int n, TensorBatc
     const int32_t type = list.types[tensor * list.width + k];
     batch->data[place * batch->width + k] = data;
     batch->type[place * batch->width + k] = static_cast<uint8_t>(type);
-    batch->is_aligned[place] &= reinterpret_cast<uintptr_t>(data) % (n * kBytesOf[type]) == 0;
+    batch->is_aligned[place] &=
+        reinterpret_cast<uintptr_t>(data) % (n * SizeOf(static_cast<DType>(type))) == 0;
   }
 }
 
 template <int n, typename Body>
-void LaunchOnList(const TensorList& list, const Body& body, Queue* queue) {
+void LaunchInPieces(const TensorList& list, const Body& body, Queue* queue) {
   static_assert(sizeof(TensorBatch) + sizeof(Body) <= 4096, "the limit of a kernel's arguments");
   for (int64_t next = 0; next < list.tensors;) {
     TensorBatch batch;
@@ -102,6 +102,18 @@ void LaunchOnList(const TensorList& list, const Body& body, Queue* queue) {
       Start(RunOnBatch<n, Body>, batch.first_block[batch.tensors], queue, batch, body);
     }
   }
+}
+
+// `T` is the type of the computation. A thread loads up to 16 bytes of each operand at once.
+template <typename T, typename Body>
+void LaunchOnList(const TensorList& list, const Body& body, Queue* queue) {
+  if constexpr (sizeof(T) == sizeof(float)) {
+    const auto has_16_bits = [](int32_t type) { return SizeOf(static_cast<DType>(type)) == 2; };
+    if (std::all_of(list.types, list.types + list.tensors * list.width, has_16_bits)) {
+      return LaunchInPieces<kPiece<uint16_t>>(list, body, queue);
+    }
+  }
+  LaunchInPieces<kPiece<T>>(list, body, queue);
 }
 
 // Calls use(T()), where T is the type in which a list is computed: double if its first operand is.
