@@ -42,6 +42,8 @@ constexpr double kBitsOfLocalSteps = 2;
 // What each phase of a quantized bucket takes, whatever its size.
 constexpr double kMsPerBucketPhase = 0.5;
 constexpr double kLargestBucketMb = 25;  // DDP's
+// On an H200, the host starts the phases of DDP's buckets more slowly than the GPU fills them.
+constexpr double kLargestBucketMbOnGpu = 200;
 constexpr double kMbPerMib = 1.048576;
 
 // A narrower width must be better than a wider one by the first share, because its worth is less
@@ -180,7 +182,7 @@ MethodCandidate QuantizedCandidate(int bits, const ModelSize& model) {
     for (int64_t buckets = job.buckets - 1; job.may_merge_buckets && buckets > 0; --buckets) {
       MethodPrediction merged = PredictQuantized(job, model, bits, buckets);
       merged.bucket_mb = std::ceil(100 * model_mib / static_cast<double>(buckets)) / 100;
-      if (merged.bucket_mb > kLargestBucketMb) break;
+      if (merged.bucket_mb > (model.on_gpu ? kLargestBucketMbOnGpu : kLargestBucketMb)) break;
       if (merged.speedup > best.speedup) best = merged;
     }
     best.method = absl::StrCat("all-reduce in ", bits, " bits");

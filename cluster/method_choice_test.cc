@@ -114,6 +114,16 @@ TEST(MethodChoice, ASlowerLinkNeverGetsMoreBitsOrFewerBuckets) {
   EXPECT_EQ(QuantizedCandidate(4, model)(job).bucket_mb, 0);
 }
 
+TEST(MethodChoice, OnlyGpusMergeQuantizedBucketsBeyondDdps) {
+  JobMeasurement job = NodesAt(4, 8, 100);
+  job.model_mb = 5600;
+  job.buckets = 224;
+  const double on_gpus = QuantizedCandidate(4, {1.4e9, 4, 390, true})(job).bucket_mb;
+  EXPECT_GT(on_gpus, 100);
+  EXPECT_LE(on_gpus, 200);
+  EXPECT_LE(QuantizedCandidate(4, {1.4e9, 4, 390, false})(job).bucket_mb, 25);
+}
+
 TEST(MethodChoice, AWaitInsideTheNodesCountsAgainstLocalSteps) {
   JobMeasurement job = NodesAt(2, 4, 0.1);
   EXPECT_EQ(Winner(job, CandidatesFor(job)).method, kRecipeMethod);

@@ -28,8 +28,7 @@ def as_on_gpu():
     """Inside, tensors on the CPU go to the kernels."""
     cuda = types.SimpleNamespace(
         device=lambda _: contextlib.nullcontext(),
-        current_device=lambda: 0,
-        current_stream=lambda: types.SimpleNamespace(cuda_stream=0),
+        current_stream=lambda _: types.SimpleNamespace(cuda_stream=0),
     )
     with (
         mock.patch.object(_kernel_library, "_LIBRARY", _LIBRARY),

@@ -205,6 +205,8 @@ def _find(buffer: Buffer, owner: object = None) -> torch.Tensor | _Parts:
         begin = address - start
         end = begin + count * size
         if not isinstance(block, Scattered):
+            if block.dtype == dtype:  # This saves two views for each message of a bucket.
+                return block.data[begin // size : end // size]
             return block.data.view(torch.uint8)[begin:end].view(dtype)
         width = torch.finfo(block.dtype).bits // 8
         return _Parts(block.dtype, [*block.parts(begin // width, end // width)])

@@ -71,7 +71,7 @@ def function(name: str, result_type: Any) -> Any:
 def launch(name: str, device: torch.device, *arguments: object) -> None:
     """Calls a function of the library, which starts its kernels on torch's current stream."""
     with torch.cuda.device(device):
-        where = _ScriptStream(torch.cuda.current_stream().cuda_stream, torch.cuda.current_device())
+        where = _ScriptStream(torch.cuda.current_stream(device).cuda_stream, device.index or 0)
         error = function(name, ctypes.c_char_p)(ctypes.byref(where), *arguments)
     if error is not None:
         raise RunError(f"the kernel {name} has not started: {error.decode()}")

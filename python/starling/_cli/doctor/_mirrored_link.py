@@ -58,7 +58,7 @@ class MirroredLink:
             8 * bytes_of_node / (1e9 * self._cluster.gbit_per_second),
         )
         handle = next(self._handles)
-        self._stream.wait_stream(torch.cuda.current_stream())
+        self._stream.wait_stream(torch.cuda.current_stream(self._stream.device))
         with _device.on_stream(self._stream):
             _torch_internals.spin_gpu(round(seconds * self._cycles_per_second))
             yield handle
@@ -87,7 +87,7 @@ class MirroredLink:
             return handle
 
     def wait_in_step(self, handle: int) -> None:
-        torch.cuda.current_stream().wait_event(self._ends.pop(handle))
+        torch.cuda.current_stream(self._stream.device).wait_event(self._ends.pop(handle))
 
     def wait_for_step(self, handles: Sequence[int]) -> None:
         for handle in handles:

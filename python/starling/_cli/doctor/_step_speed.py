@@ -16,6 +16,7 @@ from starling._method.plan._regimes import Method, Regime
 _NODES = 4
 _GPUS_PER_NODE = 8
 _GBIT_PER_SECOND = (100, 25)
+_BUCKET_MB = 200  # the most into which method="auto" merges quantized buckets
 _REGIMES = {
     "float32": Regime(0, Method.EXACT),
     "bfloat16": Regime(0, Method.BFLOAT16),
@@ -69,7 +70,7 @@ def _hooked_step_ms(
     link = MirroredLink(cluster, device)
     hook = GradientHook(link)
     hook.set_regime(regime, RankPlacement(0, link.node_of_rank, device), seed=0)
-    ddp = DistributedDataParallel(model, gradient_as_bucket_view=True)
+    ddp = DistributedDataParallel(model, bucket_cap_mb=_BUCKET_MB, gradient_as_bucket_view=True)
     DdpAdapter(hook, lambda: hook.begin_step(hook.passes)).attach(ddp)
     return _step_ms(ddp, device)
 
