@@ -78,8 +78,8 @@ class SharedScales {
     const OvershootTest overshoots(device::BitCast<float>(largest_), tile.height);
     const float factor = column_factors_[column];
     // The row with the largest scale settles most columns.
-    if (!overshoots(InverseOrZero(RowScale(largest_row_code_, tile_exponent_)), factor))
-      return false;
+    const float least_of_rows = InverseOrZero(RowScale(largest_row_code_, tile_exponent_));
+    if (!overshoots(least_of_rows, factor)) return false;
     bool found = false;
 #pragma unroll 8
     for (int row = 0; row < tile.height; ++row) {

@@ -51,8 +51,9 @@ template <int kCount>
 __device__ __forceinline__ void LoadWords(const uint8_t* from, int stride,
                                           uint32_t (&words)[kCount]) {
   if (IsAtWord(from)) {
-    for (int i = 0; i < kCount; ++i)
+    for (int i = 0; i < kCount; ++i) {
       words[i] = *reinterpret_cast<const uint32_t*>(from + i * stride);
+    }
   } else {
     for (int i = 0; i < kCount; ++i) words[i] = device::LoadUnaligned<uint32_t>(from + i * stride);
   }

@@ -16,6 +16,7 @@ from starling._base.gpu._vector_kernels import VectorKernels
 
 _SHAPES = [64, 132], [9], [37, 21]
 _SIZES = [*map(math.prod, _SHAPES)]
+_TILE_SIDE = 128
 _BITS = {torch.float32: 4, torch.bfloat16: 2, torch.float16: 3, torch.float64: 8}
 _CONFIGS: dict[str, dict[str, Any]] = {
     "hadamard": {"bits": 3},
@@ -41,10 +42,14 @@ def _sample(dtype: torch.dtype) -> torch.Tensor:
 
 
 def _codec(vectors: torch.Tensor) -> list[torch.Tensor]:
-    codec = TileCodec(_BITS[vectors.dtype], _engine.FlatTensors(_SHAPES))
-    message = codec.encode(vectors[0], 0)
-    codec.decode_mean([message, message], 0, vectors[0])
-    return [message, vectors]
+    # Whole tiles have code of their own, with a shorter way for those without zeros and NaNs.
+    whole_tile = vectors.view(-1)[: _TILE_SIDE**2]
+    values = torch.cat([whole_tile, whole_tile.nan_to_num() + 8, vectors[0]])
+    shapes = [2 * _TILE_SIDE, _TILE_SIDE], *_SHAPES
+    codec = TileCodec(_BITS[vectors.dtype], _engine.FlatTensors(shapes))
+    message = codec.encode(values, 0)
+    codec.decode_mean([message, message], 0, values)
+    return [message, values]
 
 
 def _compressor(name: str, vectors: torch.Tensor) -> list[torch.Tensor]:
