@@ -19,8 +19,8 @@ struct RuleOnOperands {
 
   Rule<T> rule;
 
-  template <int n>
-  __device__ void At(const TensorOperands& operands, int64_t i) const {
+  template <int n, typename Operands>
+  __device__ void At(const Operands& operands, int64_t i) const {
     device::Pack<T, n> x = device::LoadAny<T, n>(operands[0], i);
     const device::Pack<T, n> gradient = device::LoadAny<T, n>(operands[1], i);
     device::Pack<T, n> states[kRoom];

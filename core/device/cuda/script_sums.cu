@@ -17,8 +17,8 @@ struct SumOfOperands {
   int terms;
   T weight[kMostTerms];
 
-  template <int n>
-  __device__ void At(const TensorOperands& operands, int64_t i) const {
+  template <int n, typename Operands>
+  __device__ void At(const Operands& operands, int64_t i) const {
     device::Pack<T, n> sum = device::LoadAny<T, n>(operands[1], i);
     for (int k = 0; k < n; ++k) sum.v[k] = weight[0] * sum.v[k];
     for (int j = 1; j < terms; ++j) {

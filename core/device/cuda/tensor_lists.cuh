@@ -38,23 +38,26 @@ struct TensorBatch {
   uint8_t type[kMostOperands];
 };
 
-// The operands of one tensor in a batch.
+// The operands of one tensor in a batch. With kAllBF16 no load lies in a branch on its type, so a
+// thread waits for all its loads at once.
+template <bool kAllBF16>
 struct TensorOperands {
   const TensorBatch& batch;
   int first;
 
   __device__ device::Numbers operator[](int k) const {
-    return {batch.data[first + k], static_cast<DType>(batch.type[first + k])};
+    const DType type = kAllBF16 ? DType::kBF16 : static_cast<DType>(batch.type[first + k]);
+    return {batch.data[first + k], type};
   }
 };
 
-template <int n, typename Body>
+template <int n, bool kAllBF16, typename Body>
 __global__ void __launch_bounds__(kThreads)
     RunOnBatch(const __grid_constant__ TensorBatch batch, const __grid_constant__ Body body) {
   const int block = static_cast<int>(blockIdx.x);
   int tensor = 0;
   while (block >= batch.first_block[tensor + 1]) ++tensor;
-  const TensorOperands operands{batch, tensor * batch.width};
+  const TensorOperands<kAllBF16> operands{batch, tensor * batch.width};
 
   const int64_t begin = int64_t{block - batch.first_block[tensor]} * TensorBatch::kElementsPerBlock;
   const int64_t left = batch.count[tensor] - begin;
@@ -88,7 +91,7 @@ inline void AddToBatch(const TensorList& list, int64_t tensor, int n, TensorBatc
   }
 }
 
-template <int n, typename Body>
+template <int n, bool kAllBF16, typename Body>
 void LaunchInPieces(const TensorList& list, const Body& body, Queue* queue) {
   static_assert(sizeof(TensorBatch) + sizeof(Body) <= 4096, "the limit of a kernel's arguments");
   for (int64_t next = 0; next < list.tensors;) {
@@ -99,7 +102,7 @@ void LaunchInPieces(const TensorList& list, const Body& body, Queue* queue) {
       if (list.counts[next] > 0) AddToBatch(list, next, n, &batch);
     }
     if (batch.tensors > 0) {
-      Start(RunOnBatch<n, Body>, batch.first_block[batch.tensors], queue, batch, body);
+      Start(RunOnBatch<n, kAllBF16, Body>, batch.first_block[batch.tensors], queue, batch, body);
     }
   }
 }
@@ -108,12 +111,12 @@ void LaunchInPieces(const TensorList& list, const Body& body, Queue* queue) {
 template <typename T, typename Body>
 void LaunchOnList(const TensorList& list, const Body& body, Queue* queue) {
   if constexpr (sizeof(T) == sizeof(float)) {
-    const auto has_16_bits = [](int32_t type) { return SizeOf(static_cast<DType>(type)) == 2; };
-    if (std::all_of(list.types, list.types + list.tensors * list.width, has_16_bits)) {
-      return LaunchInPieces<kPiece<uint16_t>>(list, body, queue);
+    const auto is_bf16 = [](int32_t type) { return static_cast<DType>(type) == DType::kBF16; };
+    if (std::all_of(list.types, list.types + list.tensors * list.width, is_bf16)) {
+      return LaunchInPieces<kPiece<uint16_t>, /*kAllBF16=*/true>(list, body, queue);
     }
   }
-  LaunchInPieces<kPiece<T>>(list, body, queue);
+  LaunchInPieces<kPiece<T>, /*kAllBF16=*/false>(list, body, queue);
 }
 
 // Calls use(T()), where T is the type in which a list is computed: double if its first operand is.
