@@ -219,6 +219,7 @@ starling_library(
         ":torch_device",
         "//comm:block_layout",
         "//comm:quantized_all_reduce",
+        "//comm/compressors:messages",
         "//core:plugin_table",
         "//core:registry",
         "//core:status",

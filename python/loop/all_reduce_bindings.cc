@@ -12,6 +12,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "comm/block_layout.h"
+#include "comm/compressors/messages.h"
 #include "comm/quantized_all_reduce.h"
 #include "core/plugin_table.h"
 #include "core/random/random.h"
@@ -242,6 +243,7 @@ class ScriptAllReduce {
 
 STARLING_BINDINGS(module) {
   module.def("signs_of_seed", SignsOfSeed);
+  module.def("share_of", ShareOf);
   py::class_<FlatTensors>(module, "FlatTensors")
       .def(py::init<const std::vector<std::vector<int64_t>>&, const std::vector<int64_t>&>(),
            py::arg("shapes"), py::arg("offsets") = std::vector<int64_t>());

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 
 import torch
 
+from starling import _engine
 from starling._base.gpu import _blockwise, _vector_kernels
 from starling._base.gpu._kernel_library import Stream, Terms
 from starling._base.gpu._packing import from_bytes, pack, scalar, to_bytes, unpack
@@ -165,8 +166,8 @@ class TopK(Compressor):
         else:
             slabs = [(slab, slab.shape[-1]) for slab in _slabs(values, config["chunk"])]
         for slab, length in slabs:
-            share = config["fraction"] * (config["chunk"] if config["fixedCount"] else length)
-            kept = min(length, math.ceil(share * (1 - 1e-12)))  # as TopKShare::KeptOf
+            whole = config["chunk"] if config["fixedCount"] else length
+            kept = min(length, _engine.share_of(config["fraction"], whole))
             chosen = slab.numel() // len(values) // length * kept
             yield _Chunks(slab, _selection(length, kept, config["mean"]), chosen)
 
