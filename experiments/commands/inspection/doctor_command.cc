@@ -93,7 +93,9 @@ struct DoctorOptions {
 
   void AddTo(Flags* flags) {
     cpu.AddTo(flags);
-    flags->Add("gpu", &gpu, "train every method on the GPU and on the CPU, and time it beside DDP");
+    flags->Add("gpu", &gpu,
+               "check every method on the GPU against the CPU; --gpu --help lists the flags that "
+               "time the kernels or predict a job");
     flags->Add("site", &site, "a site's folder: check and measure the links to the other sites");
     flags->Add("out", &out,
                "with --site: the cluster file to write; default: in the folder. With --gpu: the "
