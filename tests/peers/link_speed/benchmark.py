@@ -21,17 +21,20 @@ the imports, and the launcher's rendezvous. The speed-up is the wall time that o
 same seed needs for the same test loss, over the time taken. That time is interpolated between
 whole runs of six lengths, each with its own cosine schedule.
 
-The speed of a shared host's cores drifts by tens of percent. In each step every worker therefore
-times a fixed probe, which takes 1 % of the step, and a run's times are scaled by the probe's. The
-link's rate follows the probe in a short run of one worker just before. A run whose probe is over
-15 % off the usual gets three tries too, and the nearest counts.
+The speed of a shared host's cores drifts by tens of percent. One worker is therefore timed on each
+core before and after every run of two, whose times are taken relative to the slower one's. The
+link's rate follows that step too.
+
+In the cluster, all times come from short runs, in which the arms take turns. Each measures the
+start, the steady step and the final average, and the median of a seed's repetitions counts. The
+loss comes from a whole run: auto's from one on each link, and a peer's from the unlimited link.
+
+At the sites a whole run is timed, since an exchange can take a hundred steps. A fixed probe, which
+takes 1 % of each step, follows the drift within it.
 
 One worker's learning rate is the best of four or more, in factors of 2 and not at their edge. Every
-arm of two workers has the same batch in each worker, and sqrt(2) times that rate.
-
-A peer in the cluster trains once for each seed, on the unlimited link, since its loss does not
-depend on timing. On each other link and for each seed, a short run measures its start, its steady
-step and its final average. torchft tries five settings with the first seed, and keeps the best.
+arm of two workers has the same batch in each worker, and sqrt(2) times that rate. torchft tries five
+settings with the first seed, and keeps the best.
 """
 
 import argparse
@@ -69,9 +72,9 @@ def _calibrate(task: Task, steps: int) -> list[Outcome]:
     return list(launcher.run_side_by_side(task, runs, _CALIBRATION_TIMEOUT_SECONDS).values())
 
 
-def _present_probe_seconds(task: Task) -> float:
-    """Returns the probe's time on the core that is now slower."""
-    return max(outcome.probe_seconds for outcome in _calibrate(task, _LINK_CALIBRATION_STEPS))
+def _on_slower_core(task: Task) -> Outcome:
+    """Returns a short run of one worker on the core that is now slower."""
+    return max(_calibrate(task, _LINK_CALIBRATION_STEPS), key=lambda one: one.step_seconds)
 
 
 def _measure_setup(task: Task, args: argparse.Namespace) -> Json:
@@ -84,7 +87,6 @@ def _measure_setup(task: Task, args: argparse.Namespace) -> Json:
         "parameters": sum(parameter.numel() for parameter in parameters),
         "model_bytes": sum(parameter.nbytes for parameter in parameters),
         "step_seconds": statistics.fmean(outcome.step_seconds for outcome in outcomes),
-        "probe_seconds": statistics.fmean(outcome.probe_seconds for outcome in outcomes),
         "frame_bytes": two_hosts.FRAME_BYTES,
         "congestion_control": two_hosts.CONGESTION_CONTROL,
         **hardware,
@@ -112,42 +114,58 @@ def _print_outcome(run: Run, outcome: Outcome) -> None:
     print(f"  {run}: {times}{loss}", *outcome.messages, sep="\n    ", flush=True)
 
 
-def _run_two_workers(task: Task, run: Run, setup: Json, timeout_seconds: float) -> Outcome:
-    before = _present_probe_seconds(task)
-    step_seconds = setup["step_seconds"] * before / setup["probe_seconds"]
-    model_bytes = setup["model_bytes"]
-    outcome = launcher.run_two_workers(task, run, step_seconds, model_bytes, timeout_seconds)
-    if not run.only_timed:
-        return outcome
-    # Such a run may wait for the link. That slows the probe, and is a cost of the system.
-    around = statistics.fmean([before, _present_probe_seconds(task)])
-    return dataclasses.replace(outcome, probe_seconds=around)
+def _step_seconds_alone(run: Run, outcome: Outcome, around: list[Outcome]) -> float:
+    """Returns what one worker's step would have taken during the run."""
+    if run.only_timed:  # It may wait for the link. That slows the probe, and is the arm's cost.
+        return statistics.fmean(one.step_seconds for one in around)
+    steps_per_probe = statistics.fmean(one.step_seconds / one.probe_seconds for one in around)
+    return steps_per_probe * outcome.probe_seconds
 
 
-def _run_batch(task: Task, batch: Batch, results: Results) -> None:
-    expected = expected_seconds(batch, results.setup["step_seconds"])
-    timeout = _TIMEOUT_FACTOR * expected + _TIMEOUT_MARGIN_SECONDS
-    try:
-        if batch[0].link is None:
-            outcomes = launcher.run_side_by_side(task, batch, timeout)
-        else:
-            outcomes = {batch[0]: _run_two_workers(task, batch[0], results.setup, timeout)}
-    except RunFailed as error:
-        for run in batch:
-            results.add_failure(run, str(error))
-            print(f"  FAILED: {run}: {error}", flush=True)
-        return
-    for run, outcome in outcomes.items():
-        results.add_outcome(run, outcome)
-        _print_outcome(run, results.outcomes[run])
+class _Runner:
+    """Makes runs and stores their outcomes."""
+
+    def __init__(self, task: Task, results: Results) -> None:
+        self._task = task
+        self._results = results
+        self._alone: Outcome | None = None  # if nothing has run since
+
+    def _run_two_workers(self, run: Run, before: Outcome, timeout_seconds: float) -> Outcome:
+        model_bytes = self._results.setup["model_bytes"]
+        outcome = launcher.run_two_workers(
+            self._task, run, before.step_seconds, model_bytes, timeout_seconds
+        )
+        self._alone = _on_slower_core(self._task)
+        alone = _step_seconds_alone(run, outcome, [before, self._alone])
+        return dataclasses.replace(outcome, step_seconds_alone=alone)
+
+    def run(self, batch: Batch) -> None:
+        results = self._results
+        expected = expected_seconds(batch, results.setup["step_seconds"])
+        timeout = _TIMEOUT_FACTOR * expected + _TIMEOUT_MARGIN_SECONDS
+        before, self._alone = self._alone, None
+        try:
+            if batch[0].link is None:
+                outcomes = launcher.run_side_by_side(self._task, batch, timeout)
+            else:
+                before = before or _on_slower_core(self._task)
+                outcomes = {batch[0]: self._run_two_workers(batch[0], before, timeout)}
+        except RunFailed as error:
+            for run in batch:
+                results.add_failure(run, str(error))
+                print(f"  FAILED: {run}: {error}", flush=True)
+            return
+        for run, outcome in outcomes.items():
+            results.add_outcome(run, outcome)
+            _print_outcome(run, results.outcomes[run])
 
 
 def _pending_batches(schedule: Schedule, results: Results, tried: set[Run]) -> list[Batch]:
-    """Returns the runs that have no sound outcome and were not tried, each of them once."""
+    """Returns the runs that have no outcome and were not tried, each of them once."""
     pending = []
     seen = set(tried)
     for batch in schedule.batches():
-        runs = [run for run in results.missing(batch) + results.disturbed(batch) if run not in seen]
+        runs = [run for run in results.missing(batch) if run not in seen]
         seen.update(runs)
         if runs:
             pending.append(runs)
@@ -156,11 +174,12 @@ def _pending_batches(schedule: Schedule, results: Results, tried: set[Run]) -> l
 
 def _run_missing(task: Task, schedule: Schedule, results: Results) -> None:
     step_seconds = results.setup["step_seconds"]
+    runner = _Runner(task, results)
     tried: set[Run] = set()
     while pending := _pending_batches(schedule, results, tried):
         minutes = sum(expected_seconds(batch, step_seconds) for batch in pending) / 60
         print(f"{sum(map(len, pending))} runs and about {minutes:.1f} min are left", flush=True)
-        _run_batch(task, pending[0], results)
+        runner.run(pending[0])
         tried.update(pending[0])
 
 
@@ -189,6 +208,7 @@ def _parse_arguments() -> argparse.Namespace:
     add("--links", nargs="+", type=float, choices=links, help="by default all of the task's")
     add("--seeds", nargs="+", type=int, default=[1, 2, 3])
     add("--steps", type=int, default=1400, help="of two workers")
+    add("--repetitions", type=int, default=3, help="of each seed's short runs")
     add("--lr", type=float, help="one worker's learning rate, which is then not tuned")
     args = parser.parse_args()
     if args.steps < _LEAST_STEPS:
@@ -216,12 +236,12 @@ def main() -> int:
     print(f"A step of one worker takes {1e3 * results.setup['step_seconds']:.1f} ms.", flush=True)
     links = [link for link in LINKS if link.send_steps in args.links]
     rate = args.lr or task.rates[1]
-    selection = Selection(args.arms, links, args.seeds, args.steps, rate, args.lr is None)
-    for _ in range(_TRIES):  # A disturbance lasts minutes, so a try follows all other runs.
+    selection = Selection(
+        args.arms, links, args.seeds, args.steps, rate, args.lr is None, args.repetitions
+    )
+    for _ in range(_TRIES):
         _run_missing(task, Schedule(selection, results), results)
     gc.unfreeze()  # Extension modules would otherwise report leaks at the exit.
-    for run in results.disturbed(list(results.outcomes)):
-        print(f"disturbed: {run}")
     for run in results.failures:
         print(f"failed: {run}")
     return 1 if results.failures else 0

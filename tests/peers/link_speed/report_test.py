@@ -38,7 +38,9 @@ _RECIPE_MESSAGE = (
 )
 
 
-_outcome = functools.partial(Outcome, probe_seconds=_PROBE_SECONDS)
+_outcome = functools.partial(
+    Outcome, probe_seconds=_PROBE_SECONDS, step_seconds_alone=_STEP_SECONDS
+)
 
 
 def _loss_after(steps: float) -> float:
@@ -82,7 +84,7 @@ class StoredResultsTest(unittest.TestCase):
         self.addCleanup(folder.cleanup)
         self.path = Path(folder.name, "results.jsonl")
         self.results = Results(self.path)
-        self.results.add_setup({"first_seed": 1, "probe_seconds": _PROBE_SECONDS})
+        self.results.add_setup({"first_seed": 1, "step_seconds": _STEP_SECONDS})
         self.results.add_outcome(Run(ALONE, 1, 1000, 4 * _RATE), _outcome(20, _STEP_SECONDS, 9.0))
         for seed in (1, 2):
             for steps in (500, 1000, 2200):
@@ -94,6 +96,10 @@ class StoredResultsTest(unittest.TestCase):
         details = {"workers": [{"choices": [], "seconds": seconds}], "emulation_seconds": 0}
         outcome = _outcome(seconds, seconds / run.steps, loss, [_RECIPE_MESSAGE], details=details)
         self.results.add_outcome(run, outcome)
+
+    def _add_short(self, arm: str, link: Link, step_seconds: float, repetition: int = 0) -> None:
+        run = Run(arm, 1, 20, _RATE, link, only_timed=True, repetition=repetition)
+        self.results.add_outcome(run, _outcome(20 * step_seconds, step_seconds))
 
     def test_a_resume_repeats_only_what_has_failed_or_is_missing(self) -> None:
         done, failed, new = (Run(AUTO, seed, 1000, _RATE, _SITES) for seed in (1, 2, 3))
@@ -113,19 +119,27 @@ class StoredResultsTest(unittest.TestCase):
         self.assertAlmostEqual(score.speedup, 1.6)
 
     def test_a_slower_core_does_not_count_against_a_system(self) -> None:
-        slowed = Outcome(30, 0.03, _loss_after(2000), probe_seconds=1.2 * _PROBE_SECONDS)
-        self.results.add_outcome(Run("ddp", 1, 1000, _RATE, UNLIMITED), slowed)
-        (score,) = speedups.cell_scores(Results(self.path), "ddp", UNLIMITED)
+        slowed = _outcome(30, 0.03, _loss_after(2000), step_seconds_alone=1.2 * _STEP_SECONDS)
+        self.results.add_outcome(Run(AUTO, 1, 1000, _RATE, _SITES), slowed)
+        (score,) = speedups.cell_scores(Results(self.path), AUTO, _SITES)
         self.assertAlmostEqual(score.outcome.step_seconds, 0.025)
         self.assertAlmostEqual(score.speedup, 1.6)
 
-    def test_a_disturbed_run_is_repeated_and_the_nearest_try_counts(self) -> None:
-        run = Run("ddp", 1, 1000, _RATE, UNLIMITED)
-        for slowdown, loss, disturbed in (1.5, 1.0, [run]), (1.1, 2.0, []), (0.7, 3.0, []):
-            outcome = Outcome(30, 0.03, loss, probe_seconds=slowdown * _PROBE_SECONDS)
-            self.results.add_outcome(run, outcome)
-            self.assertEqual(self.results.disturbed([run]), disturbed)
-        self.assertEqual(Results(self.path).outcomes[run].loss, 2.0)
+    def test_a_slower_core_does_not_count_against_one_worker(self) -> None:
+        slowed = Outcome(45, 0.03, _loss_after(1500), probe_seconds=_PROBE_SECONDS)
+        self.results.add_outcome(Run(ALONE, 1, 1500, _RATE), slowed)
+        self._add(Run(AUTO, 1, 1000, _RATE, _SITES), seconds=25, worth=1.5)
+        (score,) = speedups.cell_scores(self.results, AUTO, _SITES)
+        self.assertAlmostEqual(score.speedup, 1.2)
+
+    def test_auto_has_the_loss_of_its_link_and_the_median_time_of_its_short_runs(self) -> None:
+        self._add(Run(AUTO, 1, 1000, _RATE, UNLIMITED), seconds=99, worth=2)
+        self._add(Run(AUTO, 1, 1000, _RATE, _SLOW_CLUSTER), seconds=99, worth=1.5)
+        self.assertEqual(speedups.cell_scores(self.results, AUTO, _SLOW_CLUSTER), [])
+        for repetition, step_seconds in enumerate([0.024, 0.06, 0.025]):
+            self._add_short(AUTO, _SLOW_CLUSTER, step_seconds, repetition)
+        (score,) = speedups.cell_scores(self.results, AUTO, _SLOW_CLUSTER)
+        self.assertAlmostEqual(score.speedup, 1.2)
 
     def test_a_short_run_is_extended_by_its_steady_step(self) -> None:
         self._add(Run("ddp", 1, 1000, _RATE, UNLIMITED), seconds=22, worth=2)
@@ -141,15 +155,11 @@ class StoredResultsTest(unittest.TestCase):
         scores = speedups.cell_scores(self.results, TORCHFT, _SITES)
         self.assertEqual(f"{speedups.speedup_of(scores):.2f}", "1.15 ± 0.07")
 
-    def test_the_report_says_if_the_machine_was_not_quiet(self) -> None:
-        self.results.add_outcome(Run(ALONE, 3, 500, _RATE), _outcome(11, 0.022, 3.0))
-        self.assertNotIn("not quiet", report.as_markdown(self.results))
-        self.results.add_outcome(Run(ALONE, 3, 1000, _RATE), _outcome(26, 0.026, 2.5))
-        self.assertIn("between 20.0 and 26.0 ms", report.as_markdown(self.results).splitlines()[0])
-
     def test_the_report_shows_a_peer_that_wins(self) -> None:
         self._add(Run(AUTO, 1, 1000, _RATE, UNLIMITED), seconds=25, worth=2)
         self._add(Run("ddp", 1, 1000, _RATE, UNLIMITED), seconds=20, worth=2)
+        self._add_short(AUTO, UNLIMITED, step_seconds=0.025)
+        self._add_short("ddp", UNLIMITED, step_seconds=0.02)
         text = report.as_markdown(Results(self.path))
         self.assertIn("| DDP, tuned | **2.00** |", text)
         self.assertIn("| 0.80 (DDP, tuned) |", text)

@@ -2,7 +2,6 @@
 
 import dataclasses
 import json
-import math
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -25,8 +24,6 @@ LABELS = {
     "gossip": "Starling, gossip with AccumAdam",
     TORCHFT: "torchft, Streaming DiLoCo",
 }  # of the arms with two workers
-# Within this factor of the setup's speed, a step's time follows the probe's to a few percent.
-_MOST_DRIFT = 1.15
 
 
 class Link(NamedTuple):
@@ -65,6 +62,7 @@ class Run(NamedTuple):
     link: Link | None = None  # None for one worker
     variant: str = ""  # which of the arm's settings
     only_timed: bool = False  # It is short, and has no loss.
+    repetition: int = 0  # of such a run
 
     def __str__(self) -> str:
         name = f"{self.arm} {self.variant}".strip()
@@ -83,10 +81,12 @@ class Outcome:
     settings: Json = dataclasses.field(default_factory=dict)  # of the arm
     details: Json = dataclasses.field(default_factory=dict)
     probe_seconds: float = dataclasses.field(kw_only=True)  # how slow the cores were
+    # One worker's step on cores of that speed. By default it is the run's own step.
+    step_seconds_alone: float | None = None
 
-    def on_cores_with(self, probe_seconds: float) -> "Outcome":
+    def on_cores_with(self, step_seconds_alone: float) -> "Outcome":
         """Scales the two times to cores of another speed. The details stay as measured."""
-        factor = probe_seconds / self.probe_seconds
+        factor = step_seconds_alone / (self.step_seconds_alone or self.step_seconds)
         return dataclasses.replace(
             self, seconds=factor * self.seconds, step_seconds=factor * self.step_seconds
         )
@@ -100,8 +100,7 @@ def _parse_run(fields: Json) -> Run:
 class Results:
     """A file whose first line is the setup. Each other line is a run's outcome or its failure.
 
-    The file has the times as measured. `outcomes` has them at the speed of the setup's cores, and
-    of a run's tries it has the one that was nearest to that speed.
+    The file has the times as measured. `outcomes` has them at the speed of the setup's cores.
     """
 
     def __init__(self, path: Path) -> None:
@@ -121,12 +120,8 @@ class Results:
         if "failure" in row:
             self.failures[run] = row["failure"]
             return
-        outcome = Outcome(**row["outcome"]).on_cores_with(self.setup["probe_seconds"])
-        self.outcomes[run] = min(self.outcomes.get(run, outcome), outcome, key=self._drift)
+        self.outcomes[run] = Outcome(**row["outcome"]).on_cores_with(self.setup["step_seconds"])
         self.failures.pop(run, None)
-
-    def _drift(self, outcome: Outcome) -> float:
-        return abs(math.log(outcome.probe_seconds / self.setup["probe_seconds"]))
 
     def _append(self, row: Json) -> None:
         line = json.dumps(row)
@@ -146,11 +141,6 @@ class Results:
     def missing(self, runs: list[Run]) -> list[Run]:
         """Returns the runs without an outcome, which include those that have failed."""
         return [run for run in runs if run not in self.outcomes]
-
-    def disturbed(self, runs: list[Run]) -> list[Run]:
-        """Returns the runs whose cores were too far from the setup's speed in every try."""
-        finished = [run for run in runs if run in self.outcomes]
-        return [run for run in finished if self._drift(self.outcomes[run]) > math.log(_MOST_DRIFT)]
 
     def select(self, **fields: object) -> dict[Run, Outcome]:
         """Returns the outcomes of the runs that have these values."""

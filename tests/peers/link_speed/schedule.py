@@ -1,5 +1,6 @@
 """Which runs the benchmark makes, in which order, and about how long each takes."""
 
+import itertools
 import math
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -26,10 +27,10 @@ _TUNING_LENGTH = 1.7
 _FIRST_RATE_EXPONENTS = range(-2, 2)  # of 2, as factors on the task's usual rate
 _MOST_RATES = 8
 _TWO_WORKER_RATE_FACTOR = math.sqrt(2)  # Adam's square-root rule for twice the batch
-_TIMING_SHARE = 0.1  # A short run lasts about this share of the steps of a whole one.
-_LEAST_TIMED_STEPS = 20
+_TIMING_SHARE = 0.06  # A short run lasts about this share of the steps of a whole one.
+_LEAST_TIMED_STEPS = 10
 _USUAL_RELATIVE_STEP_TIME = 1.2
-_LAUNCH_SECONDS = 1.5
+_LAUNCH_SECONDS = 3.5
 
 
 class Selection(NamedTuple):
@@ -41,6 +42,7 @@ class Selection(NamedTuple):
     steps: int
     usual_rate: float  # of one worker
     tunes_rate: bool
+    repetitions: int  # of the short runs
 
 
 def _relative_step_time(arm: str, link: Link) -> float:
@@ -111,24 +113,24 @@ class Schedule:
         for link in self._links(SITES) + self._links(CLUSTER):
             yield Run(AUTO, seed, steps, rate, link)
         if self._links(CLUSTER):
-            for peer in CLUSTER_PEERS:
-                yield from self._cluster_peer(peer, seed, rate)
+            for peer in CLUSTER_PEERS:  # Their losses do not depend on the link.
+                yield Run(peer, seed, steps, rate, UNLIMITED)
+        yield from self._short_runs(seed, rate)
         for link in self._links(SITES):
             for variant in self._torchft_variants(seed, link):
                 length = torchft_arm.steps_to_outer_step(steps, link, variant)
                 yield Run(TORCHFT, seed, length, rate, link, variant)
 
-    def _cluster_peer(self, peer: str, seed: int, rate: float) -> Iterator[Run]:
-        """Its loss does not depend on timing, so it trains once, and short runs time it."""
-        steps = self._selection.steps
-        yield Run(peer, seed, steps, rate, UNLIMITED)
-        for link in self._links(CLUSTER):
-            if link == UNLIMITED:
-                continue
-            timed_steps = _TIMING_SHARE * steps / _relative_step_time(peer, link)
-            # An even number has both rounds of gossip equally often.
-            even_steps = 2 * round(max(timed_steps, _LEAST_TIMED_STEPS) / 2)
-            yield Run(peer, seed, even_steps, rate, link, only_timed=True)
+    def _short_runs(self, seed: int, rate: float) -> Iterator[Run]:
+        """The arms take turns on each link, and each repetition reverses their order."""
+        arms = [AUTO, *CLUSTER_PEERS]
+        for repetition in range(self._selection.repetitions):
+            for link, arm in itertools.product(self._links(CLUSTER), arms):
+                steps = _TIMING_SHARE * self._selection.steps / _relative_step_time(arm, link)
+                # An even number has both rounds of gossip equally often.
+                even_steps = 2 * round(max(steps, _LEAST_TIMED_STEPS) / 2)
+                yield Run(arm, seed, even_steps, rate, link, only_timed=True, repetition=repetition)
+            arms.reverse()
 
     def _torchft_variants(self, seed: int, link: Link) -> list[str]:
         variants = list(torchft_arm.VARIANTS)

@@ -7,7 +7,16 @@ import statistics
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from tests.peers.link_speed.results import ALONE, UNLIMITED, Link, Outcome, Results, Run
+from tests.peers.link_speed.results import (
+    ALONE,
+    AUTO,
+    SITES,
+    UNLIMITED,
+    Link,
+    Outcome,
+    Results,
+    Run,
+)
 
 
 class Spread(NamedTuple):
@@ -108,15 +117,25 @@ def score(results: Results, run: Run, outcome: Outcome) -> Score | None:
     return Score(run, outcome, seconds / outcome.seconds, bound, step_seconds)
 
 
+def _with_times_of(timings: dict[Run, Outcome], steps: int, whole: Outcome) -> Outcome:
+    """Extends each short run to `steps` by its steady step, and takes the medians."""
+    seconds = statistics.median(
+        timing.seconds + (steps - short.steps) * timing.step_seconds
+        for short, timing in timings.items()
+    )
+    step_seconds = statistics.median(timing.step_seconds for timing in timings.values())
+    return dataclasses.replace(whole, seconds=seconds, step_seconds=step_seconds)
+
+
 def whole_runs(results: Results, arm: str, link: Link) -> dict[Run, Outcome]:
-    """Returns an arm's runs on a link. A short one stands for the same seed's unlimited run."""
-    runs = results.select(arm=arm, link=link, only_timed=False)
-    for short, timing in results.select(arm=arm, link=link, only_timed=True).items():
-        trained = results.select(arm=arm, link=UNLIMITED, seed=short.seed, only_timed=False)
-        for run, outcome in trained.items():
-            seconds = timing.seconds + (run.steps - short.steps) * timing.step_seconds
-            whole = dataclasses.replace(timing, seconds=seconds, loss=outcome.loss)
-            runs[run._replace(link=link)] = whole
+    """Returns an arm's runs on a link. In the cluster they have the times of the short runs."""
+    if link.layout == SITES:
+        return results.select(arm=arm, link=link)
+    runs = {}
+    trained = results.select(arm=arm, link=link if arm == AUTO else UNLIMITED, only_timed=False)
+    for run, outcome in trained.items():
+        if timings := results.select(arm=arm, link=link, seed=run.seed, only_timed=True):
+            runs[run._replace(link=link)] = _with_times_of(timings, run.steps, outcome)
     return runs
 
 

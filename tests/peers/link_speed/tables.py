@@ -166,11 +166,11 @@ def _waiting_text(workers: list[Json]) -> str:
 
 def choice_table(results: Results) -> str:
     """It needs no runs of one worker."""
-    header = ["link", "seed", "choices, by step", "printed goodput", "steady step, ms"]
+    header = ["link", "seed", "choices, by step", "printed goodput"]
     header += ["waiting, by worker", "emulation, share of a core"]
     rows = []
     for link in LINKS:
-        for run, outcome in results.select(arm=AUTO, link=link).items():
+        for run, outcome in results.select(arm=AUTO, link=link, only_timed=False).items():
             workers = outcome.details["workers"]
             goodput = Prediction.parse(outcome.messages).goodput
             row = [
@@ -178,7 +178,6 @@ def choice_table(results: Results) -> str:
                 str(run.seed),
                 "; ".join(map(_choice_text, workers[0]["choices"])),
                 "" if goodput is None else f"{goodput:.2f}",
-                f"{1e3 * outcome.step_seconds:.1f}",
                 _waiting_text(workers),
                 f"{outcome.details['emulation_seconds'] / workers[0]['seconds']:.1%}",
             ]

@@ -11,7 +11,7 @@ from tests.peers.link_speed.results import Json, Run
 from tests.peers.payoff.network import bytes_sent
 from tests.peers.payoff.training import Task, evaluate
 
-_START_SHARE = 0.1  # of the steps, which the steady step time leaves out
+_START_SHARE = 0.2  # of the steps, which the steady step time leaves out
 _LEAST_START_STEPS = 4
 _STORED_STEP_TIMES = 15
 
