@@ -21,20 +21,21 @@ the imports, and the launcher's rendezvous. The speed-up is the wall time that o
 same seed needs for the same test loss, over the time taken. That time is interpolated between
 whole runs of six lengths, each with its own cosine schedule.
 
-The speed of a shared host's cores drifts by tens of percent. One worker is therefore timed on each
-core before and after every run of two, whose times are taken relative to the slower one's. The
-link's rate follows that step too.
+The speed of a shared host's cores drifts by tens of percent, and times are scaled by two measures
+of it, with equal weight. One worker is timed before and after every run of two, on the core that is
+then slower, and the link's rate follows that step. In each step every worker also times a fixed
+probe, which takes 1 % of the step.
 
 In the cluster, all times come from short runs, in which the arms take turns. Each measures the
 start, the steady step and the final average, and the median of a seed's repetitions counts. The
 loss comes from a whole run: auto's from one on each link, and a peer's from the unlimited link.
 
-At the sites a whole run is timed, since an exchange can take a hundred steps. A fixed probe, which
-takes 1 % of each step, follows the drift within it.
+At the sites a whole run is timed, since an exchange can take a hundred steps. Over so long a time
+only the probe follows the drift, and the runs of one worker convert it into steps.
 
 One worker's learning rate is the best of four or more, in factors of 2 and not at their edge. Every
-arm of two workers has the same batch in each worker, and sqrt(2) times that rate. torchft tries five
-settings with the first seed, and keeps the best.
+arm of two workers has the same batch in each worker, and sqrt(2) times that rate. torchft tries
+five settings with the first seed, and keeps the best.
 """
 
 import argparse
@@ -208,7 +209,7 @@ def _parse_arguments() -> argparse.Namespace:
     add("--links", nargs="+", type=float, choices=links, help="by default all of the task's")
     add("--seeds", nargs="+", type=int, default=[1, 2, 3])
     add("--steps", type=int, default=1400, help="of two workers")
-    add("--repetitions", type=int, default=3, help="of each seed's short runs")
+    add("--repetitions", type=int, default=2, help="of each seed's short runs")
     add("--lr", type=float, help="one worker's learning rate, which is then not tuned")
     args = parser.parse_args()
     if args.steps < _LEAST_STEPS:

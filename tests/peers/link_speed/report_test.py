@@ -119,7 +119,8 @@ class StoredResultsTest(unittest.TestCase):
         self.assertAlmostEqual(score.speedup, 1.6)
 
     def test_a_slower_core_does_not_count_against_a_system(self) -> None:
-        slowed = _outcome(30, 0.03, _loss_after(2000), step_seconds_alone=1.2 * _STEP_SECONDS)
+        slowed = _outcome(30, 0.03, _loss_after(2000), step_seconds_alone=1.44 * _STEP_SECONDS)
+        # With a probe at its usual time, the cores count as 1.2 times as slow.
         self.results.add_outcome(Run(AUTO, 1, 1000, _RATE, _SITES), slowed)
         (score,) = speedups.cell_scores(Results(self.path), AUTO, _SITES)
         self.assertAlmostEqual(score.outcome.step_seconds, 0.025)

@@ -2,6 +2,8 @@
 
 import dataclasses
 import json
+import math
+import statistics
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -81,12 +83,15 @@ class Outcome:
     settings: Json = dataclasses.field(default_factory=dict)  # of the arm
     details: Json = dataclasses.field(default_factory=dict)
     probe_seconds: float = dataclasses.field(kw_only=True)  # how slow the cores were
-    # One worker's step on cores of that speed. By default it is the run's own step.
-    step_seconds_alone: float | None = None
+    step_seconds_alone: float | None = None  # by the runs of one worker before and after it
 
-    def on_cores_with(self, step_seconds_alone: float) -> "Outcome":
+    def on_cores_with(self, step_seconds_alone: float, probes_per_step: float) -> "Outcome":
         """Scales the two times to cores of another speed. The details stay as measured."""
-        factor = step_seconds_alone / (self.step_seconds_alone or self.step_seconds)
+        during_run = self.step_seconds  # One worker is its own measure.
+        if self.step_seconds_alone is not None:
+            # The runs of one worker miss a short drift, and the probe feels only a part of it.
+            during_run = math.sqrt(self.step_seconds_alone * probes_per_step * self.probe_seconds)
+        factor = step_seconds_alone / during_run
         return dataclasses.replace(
             self, seconds=factor * self.seconds, step_seconds=factor * self.step_seconds
         )
@@ -106,11 +111,13 @@ class Results:
     def __init__(self, path: Path) -> None:
         self._path = path
         self.setup: Json = {}
+        self._measured: dict[Run, Outcome] = {}
         self.outcomes: dict[Run, Outcome] = {}
         self.failures: dict[Run, str] = {}  # of the runs that have no outcome
         lines = path.read_text().splitlines() if path.exists() else []
         for line in lines:
             self._take(json.loads(line))
+        self._scale()
 
     def _take(self, row: Json) -> None:
         if "setup" in row:
@@ -120,14 +127,27 @@ class Results:
         if "failure" in row:
             self.failures[run] = row["failure"]
             return
-        self.outcomes[run] = Outcome(**row["outcome"]).on_cores_with(self.setup["step_seconds"])
+        self._measured[run] = Outcome(**row["outcome"])
         self.failures.pop(run, None)
+
+    def _scale(self) -> None:
+        ratios = [
+            outcome.step_seconds_alone / outcome.probe_seconds
+            for outcome in self._measured.values()
+            if outcome.step_seconds_alone is not None
+        ]
+        probes_per_step = statistics.median(ratios) if ratios else math.nan
+        self.outcomes = {
+            run: outcome.on_cores_with(self.setup["step_seconds"], probes_per_step)
+            for run, outcome in self._measured.items()
+        }
 
     def _append(self, row: Json) -> None:
         line = json.dumps(row)
         with self._path.open("a") as file:
             file.write(line + "\n")
         self._take(json.loads(line))
+        self._scale()
 
     def add_setup(self, setup: Json) -> None:
         self._append({"setup": setup})
