@@ -12,9 +12,12 @@ _SHIFT = 0.025  # between systems, where links are 1 apart, so that error bars d
 
 
 def _draw_system(axes: Any, results: Results, layout: str, arm: str) -> None:
-    index = list(LABELS).index(arm)
+    measured = [one for one in LABELS if results.select(arm=one)]
+    if arm not in measured:
+        return
+    index = measured.index(arm)
     links = [link for link in LINKS if link.layout == layout]
-    shift = _SHIFT * (index - len(LABELS) // 2)
+    shift = _SHIFT * (index - len(measured) // 2)
     cells = {
         position + shift: scores
         for position, link in enumerate(links)
